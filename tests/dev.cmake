@@ -2,7 +2,8 @@ muster_test(dev_test LABEL unit
   SOURCES unit/dev/app_forms_test.cpp unit/dev/app_test.cpp unit/dev/contract_test.cpp unit/dev/faults_test.cpp
     unit/dev/health_probe_test.cpp unit/dev/http_server_test.cpp unit/dev/load_test.cpp unit/dev/marathon_contract_test.cpp unit/dev/marathon_test.cpp unit/dev/master_test.cpp
     unit/dev/merge_toml_test.cpp unit/dev/overlay_networks_test.cpp unit/dev/task_plan_test.cpp
-  DEPENDS muster::dev::io)
+    unit/dev/app_validation_test.cpp unit/dev/recorded_definitions_test.cpp unit/dev/task_group_test.cpp
+  DEPENDS muster::dev::io muster_histories)
 
 # Whole clusters of muster-dev, with a stand-in for muster.
 function(muster_dev_case case name)

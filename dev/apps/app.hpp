@@ -34,6 +34,7 @@ struct AppPort {
   std::vector<std::string> protocols{"tcp"};  // "udp,tcp" is two
   std::vector<Label> labels;
   std::string network_name = {};  // the first of `networkNames`; empty: the app's first network
+  bool in_discovery = true;       // false for a pod's endpoint without `protocol`
   friend bool operator==(const AppPort&, const AppPort&) = default;
 };
 
@@ -45,6 +46,7 @@ struct AppHealthCheck {
   bool by_mesos = true;
   bool tls = false;  // of kind http: HTTPS
   std::string path = "/";
+  bool has_path = false;  // whether the definition sets `path`
   std::optional<std::size_t> port_index;
   std::optional<std::uint16_t> port;
   std::string command;
@@ -82,8 +84,23 @@ struct PodContainer {
   std::vector<Label> labels = {};
   double cpus = 0.1;
   double mem = 32;
-  bool has_health_check = false;  // true for the container that defines App::checks
+  double disk = 0;
+  std::optional<std::size_t> health_check = {};  // an index in App::checks
   friend bool operator==(const PodContainer&, const PodContainer&) = default;
+};
+
+/// The resources of a pod's executor, with Marathon's defaults.
+struct ExecutorResources {
+  double cpus = 0.1;
+  double mem = 32;
+  double disk = 10;
+  friend bool operator==(const ExecutorResources&, const ExecutorResources&) = default;
+};
+
+struct PersistentVolume {
+  std::string container_path;
+  double size = 0;  // MiB
+  friend bool operator==(const PersistentVolume&, const PersistentVolume&) = default;
 };
 
 /// A Marathon app definition, as far as a launcher of local processes can honour it.
@@ -100,6 +117,9 @@ struct App {
   double mem = 128;
   double disk = 0;
   unsigned gpus = 0;
+  std::string role = "*";
+  std::vector<PersistentVolume> volumes = {};
+  ExecutorResources executor_resources = {};  // used only by pods
   NetworkMode network = NetworkMode::host;
   std::string network_name;
   std::vector<std::string> further_networks;                      // for eth1, eth2 and so on
@@ -111,10 +131,13 @@ struct App {
   bool has_discovery = true;             // false: tasks have no DiscoveryInfo
   std::string id_template;               // for task IDs; empty: Marathon's format
   std::string name_template;             // for task names; empty: Marathon's format
-  /// In the order of the definition. Mesos runs the first of its own, Marathon all of its own.
+  /// In the order of the definition. See mesos_checks() for those that Mesos runs.
   std::vector<AppHealthCheck> checks;
+  /// The field `check`, whose result has no effect on a task's health.
+  std::optional<AppHealthCheck> general_check;
   std::optional<AppReadinessCheck> readiness_check;
   double kill_grace_seconds = 3;
+  bool has_kill_grace = false;  // whether the definition sets it
   double backoff_seconds = 1;
   double backoff_factor = 1.15;
   double max_launch_delay_seconds = 300;
@@ -141,15 +164,20 @@ struct AppFile {
   std::vector<App> apps;
   /// What was understood and has no effect here, each "path: why".
   std::vector<std::string> notices;
+  /// What runs here, but would fail or be rejected on a real cluster. Each is "path: reason".
+  std::vector<std::string> warnings;
 };
+
+/// How to treat an unknown field that resembles a known one. Marathon ignores it.
+enum class Typos : std::uint8_t { reject, ignore };
 
 /// Reads what a file holds, in any encoding that Marathon takes: one app, an array of apps, a group
 /// {"apps": [...], "groups": [...]}, or what Marathon's API answers.
-/// What Marathon refuses or nobody can run here is an error. What Marathon ignores, or has no
-/// effect here, is a notice; but a name that is nearly one of Marathon's fields is taken for a
-/// slip.
+/// A definition that cannot run here is an error. One that can run, but that Marathon rejects, gets
+/// a warning. A field without effect gets a notice.
 /// With `stand_ins` no app's own command runs.
-Result<AppFile, AppError> parse_apps(std::string_view octets, bool stand_ins = false);
+Result<AppFile, AppError> parse_apps(std::string_view octets, bool stand_ins = false,
+                                     Typos typos = Typos::reject);
 
 /// `notices` with one line for those that only differ in which item of a list they are about.
 std::vector<std::string> merge_similar_notices(const std::vector<std::string>& notices);
@@ -164,6 +192,10 @@ std::string expand_task_template(std::string text, unsigned instance, const std:
 
 /// The check that Mesos runs; null if there is none.
 const AppHealthCheck* mesos_check(const App& app) noexcept;
+
+/// Returns the indices of all checks that Mesos runs: at most one for an app, and one for each
+/// container of a pod.
+std::vector<std::size_t> mesos_checks(const App& app);
 
 /// What an app will do, for people: a line that begins with its id, and some below it.
 std::string describe(const App& app);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "dev/apps/label_order.hpp"
+
 namespace muster::dev {
 
 namespace {
@@ -21,8 +23,7 @@ bool valid_id_part(std::string_view part) {
 
 }  // namespace
 
-std::string path_field(const JsonPlace& place, const std::string& group) {
-  const std::string written = place.text();
+std::optional<std::string> resolve_path(std::string_view written, const std::string& group) {
   std::string path = written.starts_with('/') ? "" : group;
   std::string_view rest{written};
   while (!rest.empty()) {
@@ -33,10 +34,16 @@ std::string path_field(const JsonPlace& place, const std::string& group) {
       path.resize(std::min(path.rfind('/'), path.size()));
       continue;
     }
-    if (!valid_id_part(part)) place.expected(kWantedId);
+    if (!valid_id_part(part)) return std::nullopt;
     (path += '/') += part;
   }
   return path;
+}
+
+std::string path_field(const JsonPlace& place, const std::string& group) {
+  std::optional<std::string> path = resolve_path(place.text(), group);
+  if (!path) place.expected(kWantedId);
+  return *std::move(path);
 }
 
 std::vector<Label> labels_field(const JsonPlace& place) {
@@ -47,7 +54,7 @@ std::vector<Label> labels_field(const JsonPlace& place) {
     if (!value) place.fail("\"" + key + "\" has no value; expected a string");
     out.push_back({.key = key, .value = value->text()});
   }
-  return out;
+  return in_marathon_order(std::move(out));
 }
 
 std::vector<Label> environment_field(const JsonPlace& place) {

@@ -52,6 +52,10 @@ std::vector<App> load_apps(const std::vector<std::string>& files, bool stand_ins
     for (const std::string& notice : merge_similar_notices(parsed.notices)) {
       std::fprintf(stderr, "muster-dev: note: %s: %s\n", file.c_str(), printable(notice).c_str());
     }
+    for (const std::string& warning : merge_similar_notices(parsed.warnings)) {
+      std::fprintf(stderr, "muster-dev: warning: %s: %s\n", file.c_str(),
+                   printable(warning).c_str());
+    }
     add_apps(std::move(parsed.apps), file, apps);
   }
   return apps;
@@ -67,6 +71,9 @@ int check_files(const std::vector<std::string>& files) {
       for (const App& app : parsed.apps) std::fputs(describe(app).c_str(), stdout);
       for (const std::string& notice : merge_similar_notices(parsed.notices)) {
         std::printf("note: %s\n", printable(notice).c_str());
+      }
+      for (const std::string& warning : merge_similar_notices(parsed.warnings)) {
+        std::printf("warning: %s\n", printable(warning).c_str());
       }
       add_apps(std::move(parsed.apps), file, apps);
     } catch (const UsageError& error) {

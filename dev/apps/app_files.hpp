@@ -19,7 +19,7 @@ void print_usage_error(const UsageError& error);
 /// Returns the file's content. Throws UsageError.
 std::string read_file(const std::string& path);
 
-/// Loads the apps of all files, and reports ignored fields on stderr. Throws UsageError.
+/// Loads the apps of all files, and prints notices and warnings to stderr. Throws UsageError.
 std::vector<App> load_apps(const std::vector<std::string>& files, bool stand_ins);
 
 /// Prints a summary of each file. Returns the exit status, which is 2 if any file is invalid.

@@ -33,7 +33,10 @@ void read_check_command(const JsonPlace& place, AppHealthCheck& check) {
 }
 
 void read_target(const JsonPlace& place, const std::vector<AppPort>& ports, AppHealthCheck& check) {
-  if (const auto path = place.find_filled("path")) check.path = health_path_field(*path);
+  if (const auto path = place.find_filled("path")) {
+    check.path = health_path_field(*path);
+    check.has_path = true;
+  }
   if (const auto port = place.find("port")) {
     if (const std::uint16_t number = port->port(); number != 0) check.port = number;
   }
@@ -152,6 +155,39 @@ void read_readiness(const JsonPlace& app, App& into) {
       check.ready_statuses.push_back(static_cast<unsigned>(status.integer(100, 999)));
     }
   }
+}
+
+void read_general_check(const JsonPlace& app, App& into) {
+  app.read_if_valid("check", [&into](const JsonPlace& place) {
+    AppHealthCheck check;
+    if (const auto http = place.find("http")) {
+      read_target(*http, into.ports, check);
+      const auto scheme = http->find_filled("scheme");
+      check.tls = scheme && scheme->one_of({"HTTP", "HTTPS"}) == "HTTPS";
+    } else if (const auto tcp = place.find("tcp")) {
+      check.kind = HealthKind::tcp;
+      read_target(*tcp, into.ports, check);
+    } else {
+      const auto exec = place.find("exec");
+      const auto command = exec ? exec->find("command") : std::nullopt;
+      const auto shell = command ? command->find("shell") : std::nullopt;
+      if (!shell) place.fail("a check needs http, tcp or exec/command/shell");
+      check.kind = HealthKind::command;
+      check.command = shell->text();
+    }
+    read_health_times(place, check);
+    into.general_check = std::move(check);
+    place.notice("muster-dev does not run this check, so its result stays empty");
+  });
+}
+
+std::vector<std::size_t> mesos_checks(const App& app) {
+  std::vector<std::size_t> indices;
+  for (std::size_t i = 0; i < app.checks.size(); ++i) {
+    if (app.checks[i].by_mesos && (indices.empty() || !app.containers.empty()))
+      indices.push_back(i);
+  }
+  return indices;
 }
 
 const AppHealthCheck* mesos_check(const App& app) noexcept {

@@ -10,6 +10,7 @@
 #include "dev/apps/app_fields.hpp"
 #include "dev/apps/app_reader.hpp"
 #include "dev/apps/app_recovery.hpp"
+#include "dev/apps/app_validation.hpp"
 
 namespace muster::dev {
 
@@ -21,17 +22,17 @@ constexpr std::size_t kMaxApps = 1000;
 constexpr unsigned kMaxGroupDepth = 16;  // groups in groups
 
 void check_fields(const JsonPlace& app) {
-  app.only({"musterDev", "id", "cmd", "args", "env", "instances", "cpus", "mem", "disk", "gpus",
-            "ports", "portDefinitions", "requirePorts", "networks", "ipAddress", "container",
-            "labels", "healthChecks", "readinessChecks", "taskKillGracePeriodSeconds",
-            "backoffSeconds", "backoffFactor", "maxLaunchDelaySeconds", "killSelection",
-            "unreachableStrategy", "upgradeStrategy", "version", "versionInfo",
-            // What Marathon's answers add: how the app is, not what it is.
-            "tasksStaged", "tasksRunning", "tasksHealthy", "tasksUnhealthy", "tasks", "taskStats",
-            "lastTaskFailure", "deployments", "readinessCheckResults"},
-           {"constraints", "acceptedResourceRoles", "fetch", "uris", "storeUrls", "dependencies",
-            "secrets", "user", "executor", "executorResources", "residency", "role", "check", "tty",
-            "resourceLimits"});
+  app.only(
+      {"musterDev", "id", "cmd", "args", "env", "instances", "cpus", "mem", "disk", "gpus", "ports",
+       "portDefinitions", "requirePorts", "networks", "ipAddress", "container", "labels",
+       "healthChecks", "readinessChecks", "taskKillGracePeriodSeconds", "backoffSeconds",
+       "backoffFactor", "maxLaunchDelaySeconds", "killSelection", "unreachableStrategy",
+       "upgradeStrategy", "version", "versionInfo", "role", "check",
+       // What Marathon's answers add: how the app is, not what it is.
+       "tasksStaged", "tasksRunning", "tasksHealthy", "tasksUnhealthy", "tasks", "taskStats",
+       "lastTaskFailure", "deployments", "readinessCheckResults"},
+      {"constraints", "acceptedResourceRoles", "fetch", "uris", "storeUrls", "dependencies",
+       "secrets", "user", "executor", "executorResources", "residency", "tty", "resourceLimits"});
 }
 
 void read_container(const JsonPlace& container, App& into) {
@@ -82,6 +83,7 @@ void read_timing(const JsonPlace& app, App& into) {
     if (const auto field = app.find(key)) value = field->number(0, kMaxSeconds);
   };
   seconds("taskKillGracePeriodSeconds", into.kill_grace_seconds);
+  into.has_kill_grace = app.find("taskKillGracePeriodSeconds").has_value();
   seconds("backoffSeconds", into.backoff_seconds);
   seconds("maxLaunchDelaySeconds", into.max_launch_delay_seconds);
   if (const auto field = app.find("backoffFactor")) into.backoff_factor = field->number(1, 1000);
@@ -96,18 +98,29 @@ void refuse_others(const JsonPlace& place) {
   }
 }
 
+/// Marathon's responses give each app a version, and may list apps of any group.
+bool is_api_response(const JsonPlace& group) {
+  const auto apps = group.find("apps");
+  return apps && apps->value().is_array() &&
+         std::ranges::all_of(apps->items(), [](const JsonPlace& app) {
+           return app.value().is_object() && app.find("version").has_value();
+         });
+}
+
 class FileReader {
  public:
-  explicit FileReader(bool stand_ins) : stand_ins_{stand_ins} {}
+  FileReader(bool stand_ins, Typos typos) : stand_ins_{stand_ins}, context_{.typos = typos} {}
 
   AppFile read(const json::value& document) {
-    const JsonPlace root{document, "", out_.notices};
+    const JsonPlace root{document, "", context_};
     read_all(root, "", 0);
     if (out_.apps.empty()) root.fail("the file defines no apps");
     std::set<std::string> ids;
     for (const App& app : out_.apps) {
       if (!ids.insert(app.id).second) root.fail("app " + app.id + " is defined twice");
     }
+    out_.notices = std::move(context_.notices);
+    out_.warnings = std::move(context_.warnings);
     return std::move(out_);
   }
 
@@ -128,7 +141,10 @@ class FileReader {
     if (place.find("apps") || place.find("groups") || place.find("pods"))
       return read_group(place, group, depth);
     if (out_.apps.size() == kMaxApps) place.fail("more than " + std::to_string(kMaxApps) + " apps");
-    out_.apps.push_back(read_app(place, group));
+    const App& app = out_.apps.emplace_back(read_app(place, group));
+    if (const auto rejection = marathon_rejection(place.value())) {
+      place.warn("Marathon would reject " + app.id + ": " + rejection_text(*rejection));
+    }
   }
 
   void read_group(const JsonPlace& place, const std::string& group, unsigned depth) {
@@ -136,6 +152,11 @@ class FileReader {
                {"dependencies", "enforceRole", "scaleBy"});
     const auto id = place.find("id");
     const std::string path = id ? path_field(*id, group) : group;
+    const auto rejection = group_rejection(place.value(), path);
+    if (rejection && !is_api_response(place)) {
+      place.warn("Marathon would reject this group: " + rejection_text(*rejection) +
+                 "; nest the apps in groups, or send them as an array to PUT /v2/apps");
+    }
     for (const std::string_view key : {"apps", "pods", "groups"}) {
       if (const auto list = place.find(key)) read_all(*list, path, depth + 1);
     }
@@ -154,6 +175,9 @@ class FileReader {
     App out;
     out.id = path_field(*id, group);
     if (out.id.empty()) id->expected(kWantedId);
+    place.read_if_valid("role", [&out](const JsonPlace& role) {
+      if (!role.text().empty()) out.role = role.text();
+    });
     if (place.find("containers")) {
       read_pod(place, stand_ins_, out);
       return out;
@@ -169,6 +193,7 @@ class FileReader {
     if (const auto version = place.find_filled("version")) out.version = version->text();
     read_health(place, out);
     read_readiness(place, out);
+    read_general_check(place, out);
     read_timing(place, out);
     read_task_style(place, out);
     read_recovery(place, out);
@@ -176,6 +201,7 @@ class FileReader {
   }
 
   bool stand_ins_;
+  ReadContext context_;
   AppFile out_;
 };
 
@@ -207,7 +233,7 @@ std::string why_no_json(std::string_view text, std::size_t at) {
 
 }  // namespace
 
-Result<AppFile, AppError> parse_apps(std::string_view octets, bool stand_ins) {
+Result<AppFile, AppError> parse_apps(std::string_view octets, bool stand_ins, Typos typos) {
   const std::string text = text_of_file(octets);
   // An editor's own code page: which one cannot be told, and its letters would be lost.
   if (const std::size_t lost = is_utf8(octets) ? std::string::npos : text.find("\xEF\xBF\xBD");
@@ -224,7 +250,7 @@ Result<AppFile, AppError> parse_apps(std::string_view octets, bool stand_ins) {
   }
   const json::value document = parser.release();
   try {
-    return FileReader{stand_ins}.read(document);
+    return FileReader{stand_ins, typos}.read(document);
   } catch (const AppFault& fault) {
     return fault.error;
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/text.hpp"
 #include "dev/apps/app_fields.hpp"
 
 namespace muster::dev {
@@ -49,8 +50,13 @@ AppPort read_endpoint(const JsonPlace& place, NetworkMode network) {
   if (const auto protocols = place.find_filled("protocol")) {
     port.protocols.clear();
     for (const JsonPlace& item : protocols->items()) {
-      port.protocols.emplace_back(item.one_of({"tcp", "udp"}));
+      port.protocols.push_back(ascii_lower(item.text()));  // Marathon accepts any name
     }
+  } else {
+    port.in_discovery = false;
+    place.warn(
+        "Marathon omits an endpoint without a protocol from DiscoveryInfo, so it has no VIP or SRV "
+        "record; add \"protocol\": [\"tcp\"]");
   }
   if (const auto labels = place.find("labels")) port.labels = labels_field(*labels);
   return port;
@@ -130,16 +136,28 @@ void read_pod_container(const JsonPlace& place, App& pod) {
   if (const auto resources = place.find("resources")) {
     if (const auto cpus = resources->find("cpus")) container.cpus = cpus->number(0, 1e6);
     if (const auto mem = resources->find("mem")) container.mem = mem->number(0, 1e9);
+    resources->read_if_valid("disk",
+                             [&](const JsonPlace& disk) { container.disk = disk.number(0, 1e12); });
   }
-  if (const auto check = place.find("healthCheck")) {
-    container.has_health_check = pod.checks.empty();
-    if (container.has_health_check) {
-      pod.checks.push_back(read_pod_check(*check, pod));
-    } else {
-      check->notice("ignored: muster-dev runs only the first health check of a pod");
-    }
+  const auto add_check = [&](const JsonPlace& check) {
+    pod.checks.push_back(read_pod_check(check, pod));
+    container.health_check = pod.checks.size() - 1;
+  };
+  if (!pod.checks.empty()) {
+    // Earlier releases did not read these checks, so files with invalid ones must still run.
+    place.read_if_valid("healthCheck", add_check);
+  } else if (const auto check = place.find("healthCheck")) {
+    add_check(*check);
   }
   pod.containers.push_back(std::move(container));
+}
+
+ExecutorResources read_executor_resources(const JsonPlace& place) {
+  ExecutorResources resources;
+  if (const auto cpus = place.find("cpus")) resources.cpus = cpus->number(0, 1e6);
+  if (const auto mem = place.find("mem")) resources.mem = mem->number(0, 1e9);
+  if (const auto disk = place.find("disk")) resources.disk = disk->number(0, 1e12);
+  return resources;
 }
 
 /// Reads a template for expand_task_template().
@@ -158,10 +176,14 @@ std::string template_field(const JsonPlace& place) {
 }  // namespace
 
 void read_pod(const JsonPlace& pod, bool stand_ins, App& into) {
-  pod.only({"id", "containers", "networks", "scaling", "environment", "version"},
-           {"labels", "user", "secrets", "volumes", "scheduling", "executorResources", "role",
-            "linuxInfo", "legacySharedCgroups"});
+  pod.only({"id", "containers", "networks", "scaling", "environment", "version", "labels",
+            "executorResources", "role"},
+           {"user", "secrets", "volumes", "scheduling", "linuxInfo", "legacySharedCgroups"});
   read_network(pod, into);
+  pod.read_if_valid("labels", [&](const JsonPlace& labels) { into.labels = labels_field(labels); });
+  pod.read_if_valid("executorResources", [&](const JsonPlace& resources) {
+    into.executor_resources = read_executor_resources(resources);
+  });
   const auto containers = pod.find_filled("containers");
   if (!containers || containers->items().size() > kMaxPodContainers) {
     pod.fail("a pod needs 1 to " + std::to_string(kMaxPodContainers) + " containers");

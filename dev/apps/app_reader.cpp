@@ -68,7 +68,11 @@ void JsonPlace::fail(std::string what) const {
 }
 
 void JsonPlace::notice(std::string_view what) const {
-  notices_->push_back((path_.empty() ? "/" : path_) + ": " + std::string{what});
+  context_->notices.push_back((path_.empty() ? "/" : path_) + ": " + std::string{what});
+}
+
+void JsonPlace::warn(std::string_view what) const {
+  context_->warnings.push_back((path_.empty() ? "/" : path_) + ": " + std::string{what});
 }
 
 const json::object& JsonPlace::object() const {
@@ -80,7 +84,7 @@ std::vector<JsonPlace> JsonPlace::items() const {
   if (!value_->is_array()) expected("a list");
   std::vector<JsonPlace> out;
   for (const json::value& item : value_->get_array()) {
-    out.emplace_back(item, path_ + "/" + std::to_string(out.size()), *notices_);
+    out.emplace_back(item, path_ + "/" + std::to_string(out.size()), *context_);
   }
   return out;
 }
@@ -138,7 +142,7 @@ std::string_view JsonPlace::one_of(std::initializer_list<std::string_view> words
 std::optional<JsonPlace> JsonPlace::find(std::string_view key) const {
   const json::value* member = object().if_contains(key);
   if (member == nullptr || member->is_null()) return std::nullopt;
-  return JsonPlace{*member, path_ + "/" + in_pointer(key), *notices_};
+  return JsonPlace{*member, path_ + "/" + in_pointer(key), *context_};
 }
 
 std::optional<JsonPlace> JsonPlace::find_filled(std::string_view key) const {
@@ -167,7 +171,10 @@ void JsonPlace::unknown(std::string_view key, std::vector<std::string> fields) c
   const JsonPlace place = *find(key);
   const auto meant = nearest(key, fields);
   const std::string hint = meant ? "; did you mean " + *meant + "?" : "";
-  if (meant && key.size() >= kSlipLetters) place.fail("unknown field" + hint);
+  // A different first letter indicates another word, such as "maintainer" for "container".
+  const bool is_typo = meant && key.size() >= kSlipLetters &&
+                       is_lower_equal(key.substr(0, 1), std::string_view{*meant}.substr(0, 1));
+  if (is_typo && context_->typos == Typos::reject) place.fail("unknown field" + hint);
   place.notice("unknown field, ignored (as in Marathon)" + hint);
 }
 

@@ -19,12 +19,19 @@ struct AppFault {
   AppError error;
 };
 
+/// The state that all places of one document share.
+struct ReadContext {
+  Typos typos = Typos::reject;
+  std::vector<std::string> notices = {};
+  std::vector<std::string> warnings = {};
+};
+
 /// A JSON value and where it stands in its document, so that every complaint can name the place.
-/// Borrows the document and the list of notices.
+/// Borrows the document and the context.
 class JsonPlace {
  public:
-  JsonPlace(const boost::json::value& value, std::string path, std::vector<std::string>& notices)
-      : value_{&value}, path_{std::move(path)}, notices_{&notices} {}
+  JsonPlace(const boost::json::value& value, std::string path, ReadContext& context)
+      : value_{&value}, path_{std::move(path)}, context_{&context} {}
 
   const std::string& path() const noexcept { return path_; }
   const boost::json::value& value() const noexcept { return *value_; }
@@ -35,6 +42,20 @@ class JsonPlace {
   [[noreturn]] void fail(std::string what) const;
   /// Adds a notice.
   void notice(std::string_view what) const;
+  /// Adds a warning.
+  void warn(std::string_view what) const;
+  /// Calls `read` with the member `key`, if it exists. An error in it becomes a notice, so an
+  /// invalid value does not prevent the app from running.
+  template <class Reader>
+  void read_if_valid(std::string_view key, const Reader& read) const {
+    const std::optional<JsonPlace> member = find(key);
+    if (!member) return;
+    try {
+      read(*member);
+    } catch (const AppFault& fault) {
+      member->notice("ignored: " + fault.error.where + ": " + fault.error.what);
+    }
+  }
 
   const boost::json::object& object() const;
   std::vector<JsonPlace> items() const;
@@ -60,7 +81,7 @@ class JsonPlace {
 
   const boost::json::value* value_;
   std::string path_;
-  std::vector<std::string>* notices_;
+  ReadContext* context_;
 };
 
 }  // namespace muster::dev

@@ -13,9 +13,16 @@ void read_volumes(const JsonPlace& app, App& into) {
   const auto volumes = container ? container->find_filled("volumes") : std::nullopt;
   if (!volumes) return;
   volumes->notice("muster-dev mounts no volumes; a persistent volume only pins instances to nodes");
-  into.resident = std::ranges::any_of(volumes->items(), [](const JsonPlace& volume) {
-    return volume.value().is_object() && volume.find("persistent").has_value();
-  });
+  for (const JsonPlace& volume : volumes->items()) {
+    if (!volume.value().is_object() || !volume.find("persistent")) continue;
+    into.resident = true;
+    volume.read_if_valid("persistent", [&](const JsonPlace& persistent) {
+      const auto path = volume.find("containerPath");
+      const auto size = persistent.find("size");
+      if (!path || !size) volume.fail("a persistent volume needs containerPath and size");
+      into.volumes.push_back({.container_path = path->text(), .size = size->number(0, 1e12)});
+    });
+  }
 }
 
 void read_unreachable_strategy(const JsonPlace& strategy, App& into) {

@@ -13,6 +13,22 @@ std::string with_container(const std::string& id, const std::string& container) 
   return id.substr(0, id.rfind('.', end - 1) + 1) + container + id.substr(end);
 }
 
+/// The executor holds a pod's ports, networks and labels.
+MesosExecutor pod_executor(const App& pod, const Placement& at, const std::string& first_id) {
+  MesosTask whole = mesos_task(pod, at, "", "");
+  // "shop.instance-UUID.api.1" has the executor "instance-shop.UUID".
+  const std::size_t mark = first_id.rfind(kInstanceMark);
+  const std::size_t uuid = mark + kInstanceMark.size();
+  MesosContainer container = std::move(whole.container).value_or(MesosContainer{});
+  container.in_pod = true;
+  return {.id = "instance-" + first_id.substr(0, mark) + '.' +
+                first_id.substr(uuid, first_id.find('.', uuid) - uuid),
+          .resources = pod.executor_resources,
+          .ports = std::move(whole.ports),
+          .labels = pod.labels,
+          .container = std::move(container)};
+}
+
 MesosTask container_task(const App& pod, const PodContainer& container, const Placement& at,
                          const std::string& first_id, const std::string& agent_id) {
   const auto slice = [&container](const auto& all) {
@@ -24,22 +40,31 @@ MesosTask container_task(const App& pod, const PodContainer& container, const Pl
   part.labels = container.labels;
   part.cpus = container.cpus;
   part.mem = container.mem;
+  part.disk = container.disk;
   part.checks.clear();
   Placement part_at = at;
   part_at.host_ports = slice(at.host_ports);
   MesosTask task = mesos_task(part, part_at, with_container(first_id, container.name), agent_id);
   task.name = container.name;
-  // "shop.instance-UUID.api.1" has the executor "instance-shop.UUID.1".
-  constexpr std::string_view kInstance = ".instance-";
-  const std::size_t mark = first_id.rfind(kInstance);
-  const std::size_t uuid = mark + kInstance.size();
-  task.executor_id = "instance-" + first_id.substr(0, mark) + '.' +
-                     first_id.substr(uuid, first_id.find('.', uuid) - uuid) +
-                     first_id.substr(first_id.rfind('.'));
-  // The network belongs to the executor, so only status updates show it.
-  task.container.reset();
-  if (container.has_health_check) task.health_check = mesos_task(pod, at, "", "").health_check;
+  task.executor = pod_executor(pod, at, first_id);
+  task.ports.clear();
+  task.container.emplace().in_pod = true;
+  if (container.health_check) {
+    task.health_check = mesos_health_check(pod, pod.checks[*container.health_check], at);
+  }
   return task;
+}
+
+/// Derives the ID of a pod's nth container from its executor's, by replacing the first two digits.
+/// The result always differs from `parent_id`.
+std::string nested_container_id(std::string parent_id, std::size_t index) {
+  constexpr std::string_view kDigits = "0123456789abcdef";
+  if (parent_id.size() < 2) return parent_id;
+  const std::size_t number =
+      kDigits.find(parent_id[0]) * kDigits.size() + kDigits.find(parent_id[1]) + index + 1;
+  parent_id[0] = kDigits[number / kDigits.size() % kDigits.size()];
+  parent_id[1] = kDigits[number % kDigits.size()];
+  return parent_id;
 }
 
 }  // namespace
@@ -77,16 +102,26 @@ std::vector<MesosTask> instance_tasks(const App& app, const Placement& at, unsig
 }
 
 std::vector<TaskUpdate> instance_updates(const App& app, const std::string& first_id,
-                                         const MesosStatus& status) {
-  if (app.containers.empty()) return {{first_id, status}};
-  std::vector<TaskUpdate> updates;
-  for (const PodContainer& container : app.containers) {
+                                         const MesosStatus& status, std::size_t check) {
+  if (app.containers.empty()) {
     MesosStatus own = status;
-    if (!container.has_health_check) {
+    if (app.container && app.container->docker) own.executor_pid = 0;
+    return {{first_id, std::move(own)}};
+  }
+  std::vector<TaskUpdate> updates;
+  for (std::size_t i = 0; i < app.containers.size(); ++i) {
+    const PodContainer& container = app.containers[i];
+    MesosStatus own = status;
+    if (container.health_check != check) {
       if (status.reason == StatusReason::health_check_updated) continue;
       own.healthy.reset();
     }
-    if (status.state == MesosState::starting) own.networks.clear();
+    own.parent_container_id = status.container_id;
+    own.container_id = nested_container_id(status.container_id, i);
+    if (status.state == MesosState::starting) {
+      own.executor_pid = 0;
+      own.networks.clear();
+    }
     updates.push_back({with_container(first_id, container.name), std::move(own)});
   }
   return updates;

@@ -22,8 +22,9 @@ struct TaskUpdate {
   MesosStatus status;
 };
 
-/// Returns the updates that the instance's tasks send when the instance has this status.
+/// Returns the updates that the instance's tasks send when the instance has this status. In a pod,
+/// `status.healthy` applies only to the container whose health check is App::checks[check].
 std::vector<TaskUpdate> instance_updates(const App& app, const std::string& first_id,
-                                         const MesosStatus& status);
+                                         const MesosStatus& status, std::size_t check = 0);
 
 }  // namespace muster::dev

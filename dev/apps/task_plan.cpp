@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "base/assert.hpp"
+#include "dev/apps/label_order.hpp"
 #include "dev/cluster/network_plan.hpp"
 
 namespace muster::dev {
@@ -19,6 +20,16 @@ const std::string& network_of(const App& app, const AppPort& port) {
   return further == app.further_networks.end() ? app.network_name : *further;
 }
 
+/// A pod's endpoint can name any protocol, such as "http". All but UDP count as TCP.
+std::vector<std::string> transports(const AppPort& port) {
+  std::vector<std::string> out;
+  for (const std::string& protocol : port.protocols) {
+    const std::string transport = protocol == "udp" ? "udp" : "tcp";
+    if (std::ranges::find(out, transport) == out.end()) out.push_back(transport);
+  }
+  return out;
+}
+
 std::vector<PortForward> forwards(const App& app, const Placement& at, const std::string& network) {
   const std::vector<std::uint16_t> inner = inner_ports(app, at);
   std::vector<PortForward> out;
@@ -26,7 +37,7 @@ std::vector<PortForward> forwards(const App& app, const Placement& at, const std
     // On the node's bridge, the first network stands in for all of them.
     const bool elsewhere = at.container_host == 0 && network_of(app, app.ports[i]) != network;
     if (!at.host_ports[i] || elsewhere) continue;
-    for (const std::string& protocol : app.ports[i].protocols) {
+    for (const std::string& protocol : transports(app.ports[i])) {
       out.push_back(
           {.host_port = *at.host_ports[i], .container_port = inner[i], .protocol = protocol});
     }
@@ -38,6 +49,7 @@ std::vector<MesosPort> discovery_ports(const App& app, const Placement& at) {
   std::vector<MesosPort> out;
   for (std::size_t i = 0; i < app.ports.size(); ++i) {
     const AppPort& port = app.ports[i];
+    if (!port.in_discovery) continue;
     std::vector<Label> labels = port.labels;
     if (app.network != NetworkMode::host) {
       labels.push_back({.key = "network-scope", .value = at.host_ports[i] ? "host" : "container"});
@@ -49,8 +61,47 @@ std::vector<MesosPort> discovery_ports(const App& app, const Placement& at) {
       out.push_back({.number = at.host_ports[i].value_or(port.container_port.value_or(0)),
                      .name = port.name,
                      .protocol = protocol,
-                     .labels = labels});
+                     .labels = in_marathon_order(labels)});
     }
+  }
+  return out;
+}
+
+MesosContainer mesos_container(const App& app, const Placement& at) {
+  MesosContainer out;
+  out.docker = app.container && app.container->docker;
+  if (app.container) out.image = app.container->image;
+  if (out.docker) {
+    out.docker_network = app.network == NetworkMode::host     ? "HOST"
+                         : app.network == NetworkMode::bridge ? "BRIDGE"
+                                                              : "USER";
+  }
+  if (app.network == NetworkMode::host) return out;
+  out.forwards = forwards(app, at, app.network_name);
+  if (out.docker) {
+    // Marathon passes only the name of a Docker network, and not its labels.
+    if (app.network == NetworkMode::container) out.network_name = app.network_name;
+    return out;
+  }
+  out.network_name = app.network_name;
+  out.network_labels = app.network_labels;
+  if (at.container_host != 0) return out;
+  for (const std::string& name : app.further_networks) {
+    out.further_networks.push_back({{}, name, forwards(app, at, name)});
+  }
+  return out;
+}
+
+/// Returns the reservation of a resident app's instance. Volumes take the UUID of the instance.
+MesosReservation reservation(const App& app, const std::string& task_id) {
+  MesosReservation out{.instance_id = task_id.substr(0, task_id.rfind("._app."))};
+  const std::size_t mark = out.instance_id.rfind(kInstanceMark);
+  if (mark == std::string::npos) return out;
+  for (const PersistentVolume& volume : app.volumes) {
+    out.volumes.push_back({.id = out.instance_id.substr(0, mark) + '#' + volume.container_path +
+                                 '#' + out.instance_id.substr(mark + kInstanceMark.size()),
+                           .container_path = volume.container_path,
+                           .size = volume.size});
   }
   return out;
 }
@@ -117,6 +168,20 @@ std::string task_id(const std::string& app_id, const std::string& instance_uuid,
   return safe + ".instance-" + instance_uuid + "._app." + std::to_string(incarnation);
 }
 
+MesosHealthCheck mesos_health_check(const App& app, const AppHealthCheck& check,
+                                    const Placement& at) {
+  return {.kind = check.kind,
+          .tls = check.tls,
+          .delay_seconds = check.delay_seconds,
+          .interval_seconds = check.interval_seconds,
+          .timeout_seconds = check.timeout_seconds,
+          .grace_period_seconds = check.grace_period_seconds,
+          .consecutive_failures = check.max_consecutive_failures,
+          .port = checked_port(app, check, at).value_or(0),
+          .path = check.path,
+          .command = check.command};
+}
+
 MesosTask mesos_task(const App& app, const Placement& at, std::string task_id,
                      std::string agent_id) {
   MesosTask out;
@@ -132,35 +197,14 @@ MesosTask mesos_task(const App& app, const Placement& at, std::string task_id,
   }
   out.labels = app.labels;
   out.discovery_ports = discovery_ports(app, at);
-  if (app.container || app.network != NetworkMode::host) {
-    MesosContainer box;
-    box.docker = app.container && app.container->docker;
-    if (app.container) box.image = app.container->image;
-    if (app.network != NetworkMode::host) {
-      box.network_name = !box.docker                          ? app.network_name
-                         : app.network == NetworkMode::bridge ? "BRIDGE"
-                                                              : "USER";
-      box.forwards = forwards(app, at, app.network_name);
-      box.network_labels = app.network_labels;
-      for (const std::string& name : app.further_networks) {
-        if (at.container_host != 0) break;
-        box.further_networks.push_back({{}, name, forwards(app, at, name)});
-      }
-    }
-    out.container = std::move(box);
-  }
+  out.role = app.role;
+  if (app.resident) out.reservation = reservation(app, out.id);
+  if (app.container || app.network != NetworkMode::host) out.container = mesos_container(app, at);
   if (const AppHealthCheck* check = mesos_check(app)) {
-    out.health_check = MesosHealthCheck{.kind = check->kind,
-                                        .tls = check->tls,
-                                        .delay_seconds = check->delay_seconds,
-                                        .interval_seconds = check->interval_seconds,
-                                        .timeout_seconds = check->timeout_seconds,
-                                        .grace_period_seconds = check->grace_period_seconds,
-                                        .consecutive_failures = check->max_consecutive_failures,
-                                        .port = checked_port(app, *check, at).value_or(0),
-                                        .path = check->path,
-                                        .command = check->command};
+    out.health_check = mesos_health_check(app, *check, at);
   }
+  if (app.general_check) out.general_check = app.general_check->kind;
+  if (app.has_kill_grace) out.kill_grace_seconds = app.kill_grace_seconds;
   return out;
 }
 
@@ -175,7 +219,10 @@ std::vector<MesosNetwork> mesos_networks(const App& app, const Placement& at, bo
     return {{.addresses = {node_address(at.node)}, .name = "", .forwards = {}}};
   }
   std::vector<std::string> addresses{own_address(at)};
-  if (docker) return {{.addresses = std::move(addresses), .name = "", .forwards = {}}};
+  if (docker) {
+    const std::string name = app.network == NetworkMode::container ? app.network_name : "";
+    return {{.addresses = std::move(addresses), .name = name, .forwards = {}}};
+  }
   if (at.v4.empty()) {
     addresses.push_back(container_address6(at.node, at.container_host) + "/64");
   } else if (!at.v6.empty()) {
@@ -189,7 +236,7 @@ std::vector<MesosNetwork> mesos_networks(const App& app, const Placement& at, bo
   }
   for (MesosNetwork& network : networks) {
     const auto labels = app.network_labels.find(network.name);
-    if (labels != app.network_labels.end()) network.labels = labels->second;
+    network.labels = labels == app.network_labels.end() ? std::vector<Label>{} : labels->second;
   }
   return networks;
 }

@@ -2,6 +2,7 @@
 
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "dev/apps/app.hpp"
@@ -44,9 +45,15 @@ struct NodeLoad {
 /// `loads` is not empty.
 unsigned choose_node(const std::vector<NodeLoad>& loads);
 
+/// Separates the app from the instance's UUID in a task ID.
+constexpr std::string_view kInstanceMark = ".instance-";
+
 /// Marathon's id of an instance's nth task: `product_web.instance-<uuid>._app.1`.
 std::string task_id(const std::string& app_id, const std::string& instance_uuid,
                     unsigned incarnation);
+
+MesosHealthCheck mesos_health_check(const App& app, const AppHealthCheck& check,
+                                    const Placement& at);
 
 /// What the scheduler tells the master.
 MesosTask mesos_task(const App& app, const Placement& at, std::string task_id,

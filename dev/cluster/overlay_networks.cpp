@@ -18,7 +18,7 @@ constexpr std::size_t kMaxNetworks = 4;
 constexpr std::size_t kMaxName = 13;
 
 bool is_in_container_network(const App& app) {
-  return app.network == NetworkMode::container && !(app.container && app.container->docker);
+  return app.network == NetworkMode::container;
 }
 
 /// Accepts names that are bare TOML keys and are not reserved.

@@ -56,7 +56,13 @@ void app_container(JsonWriter& out, const App& app) {
     out.begin_object("docker").boolean("forcePullImage", false).text("image", container.image);
     out.begin_array("parameters").end_array().boolean("privileged", false).end_object();
   }
-  out.begin_array("volumes").end_array();
+  out.begin_array("volumes");
+  for (const PersistentVolume& volume : app.volumes) {
+    out.begin_object().text("containerPath", volume.container_path);
+    marathon_number(out.begin_object("persistent").text("type", "root"), "size", volume.size);
+    out.begin_array("constraints").end_array().end_object().text("mode", "RW").end_object();
+  }
+  out.end_array();
   if (own_network) app_mappings(out, app);
   out.end_object();
 }
@@ -71,6 +77,37 @@ void port_definitions(JsonWriter& out, const App& app) {
     out.text("protocol", protocol_of(port)).end_object();
   }
   out.end_array();
+}
+
+void general_check(JsonWriter& out, const AppHealthCheck& check) {
+  out.begin_object("check");
+  if (check.kind == HealthKind::command) {
+    out.begin_object("exec").begin_object("command").text("shell", check.command).end_object();
+  } else {
+    out.begin_object(check.kind == HealthKind::http ? "http" : "tcp");
+    if (check.port) {
+      out.integer("port", *check.port);
+    } else {
+      out.integer("portIndex", static_cast<std::int64_t>(check.port_index.value_or(0)));
+    }
+    if (check.has_path) out.text("path", check.path);
+    if (check.kind == HealthKind::http) out.text("scheme", check.tls ? "HTTPS" : "HTTP");
+  }
+  marathon_number(out.end_object(), "intervalSeconds", check.interval_seconds);
+  marathon_number(out, "timeoutSeconds", check.timeout_seconds);
+  marathon_number(out, "delaySeconds", check.delay_seconds);
+  out.end_object();
+}
+
+void unreachable_strategy(JsonWriter& out, const App& app) {
+  if (!app.replaces_unreachable) {
+    out.text("unreachableStrategy", "disabled");
+    return;
+  }
+  out.begin_object("unreachableStrategy");
+  marathon_number(out, "inactiveAfterSeconds", app.inactive_after_seconds);
+  marathon_number(out, "expungeAfterSeconds", app.expunge_after_seconds);
+  out.end_object();
 }
 
 void readiness_definition(JsonWriter& out, const App& app) {
@@ -116,6 +153,7 @@ void definition(JsonWriter& out, const App& app, const std::string& configured) 
     for (const AppHealthCheck& check : app.checks) out.raw(check_json(check));
     out.end_array();
   }
+  if (app.general_check) general_check(out, *app.general_check);
   out.integer("instances", app.instances);
   label_object(out, "labels", app.labels);
   marathon_number(out, "maxLaunchDelaySeconds", app.max_launch_delay_seconds);
@@ -125,15 +163,25 @@ void definition(JsonWriter& out, const App& app, const std::string& configured) 
   const bool host = app.network == NetworkMode::host;
   if (host) port_definitions(out, app);
   if (app.readiness_check) readiness_definition(out, app);
+  if (app.resident) {
+    out.begin_object("residency").integer("relaunchEscalationTimeoutSeconds", 3600);
+    out.text("taskLostBehavior", "WAIT_FOREVER").end_object();
+  }
   out.boolean("requirePorts", host && std::ranges::any_of(app.ports, [](const AppPort& port) {
                                 return port.fixed_host_port.has_value();
                               }));
-  out.begin_object("upgradeStrategy").integer("maximumOverCapacity", 1);
-  out.integer("minimumHealthCapacity", 1).end_object();
+  if (app.has_kill_grace) {
+    marathon_number(out, "taskKillGracePeriodSeconds", app.kill_grace_seconds);
+  }
+  out.begin_object("upgradeStrategy");
+  marathon_number(out, "maximumOverCapacity", app.maximum_over_capacity);
+  marathon_number(out, "minimumHealthCapacity", app.minimum_health_capacity);
+  out.end_object();
   out.text("version", app.version).begin_object("versionInfo");
   out.text("lastScalingAt", app.version).text("lastConfigChangeAt", configured).end_object();
-  out.text("killSelection", "YOUNGEST_FIRST").begin_object("unreachableStrategy");
-  out.integer("inactiveAfterSeconds", 0).integer("expungeAfterSeconds", 0).end_object();
+  out.text("killSelection", app.kills_oldest_first ? "OLDEST_FIRST" : "YOUNGEST_FIRST");
+  unreachable_strategy(out, app);
+  out.text("role", app.role);
 }
 
 void check_result(JsonWriter& out, const std::string& instance, const CheckResult& result) {

@@ -56,7 +56,7 @@ std::string check_json(const AppHealthCheck& check) {
   if (http && !check.by_mesos) out.boolean("ignoreHttp1xx", false);
   marathon_number(out, "intervalSeconds", check.interval_seconds);
   out.integer("maxConsecutiveFailures", check.max_consecutive_failures);
-  if (http) out.text("path", check.path);
+  if (http && check.has_path) out.text("path", check.path);
   if (check.port) {
     out.integer("port", *check.port);
   } else if (!command) {

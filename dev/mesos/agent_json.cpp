@@ -12,24 +12,48 @@ constexpr std::string_view kCapabilities[] = {
 
 using Records = std::vector<const Master::TaskRecord*>;
 
-/// A command task's executor has the task's name; its container's is in the statuses.
-void executor(JsonWriter& out, const Master& master, const Master::TaskRecord& record,
-              std::string_view list) {
+/// Groups tasks by executor. A command task has its own executor, with the ID of the task.
+std::map<std::string, Records> by_executor(const Records& tasks) {
+  std::map<std::string, Records> out;
+  for (const auto* task : tasks) {
+    out[task->info.executor ? task->info.executor->id : task->info.id].push_back(task);
+  }
+  return out;
+}
+
+/// Only the statuses name the executor's container.
+std::string executor_container(const Master::TaskRecord& task) {
+  if (task.statuses.empty()) return {};
+  const MesosStatus& status = task.statuses.back();
+  return task.info.executor ? status.parent_container_id : status.container_id;
+}
+
+std::string_view task_list(const Master::TaskRecord& task) {
+  if (is_terminal(task.state)) return "completed_tasks";
+  return task.state == MesosState::staging ? "queued_tasks" : "tasks";
+}
+
+void executor(JsonWriter& out, const Master& master, const std::string& id, const Records& tasks) {
+  const MesosTask& first = tasks.front()->info;
   Allocation uses;
-  uses.add(record.info);
-  const std::string container =
-      record.statuses.empty() ? std::string{} : record.statuses.back().container_id;
-  out.begin_object().text("id", record.info.id);
-  out.text("name", "Command Executor (Task: " + record.info.id + ")");
-  out.text("source", record.info.id).text("container", container);
-  out.text("directory", "/var/lib/mesos/slaves/" + record.info.agent_id + "/frameworks/" +
-                            master.framework_id() + "/executors/" + record.info.id + "/runs/" +
-                            container);
+  for (const auto* task : tasks) uses.add(task->info);
+  const std::string container = executor_container(*tasks.front());
+  out.begin_object().text("id", id);
+  out.text("name", first.executor ? "" : "Command Executor (Task: " + id + ")");
+  out.text("source", first.executor ? "" : id).text("container", container);
+  out.text("directory", "/var/lib/mesos/slaves/" + first.agent_id + "/frameworks/" +
+                            master.framework_id() + "/executors/" + id + "/runs/" + container);
   v0_resources(out, "resources", uses, merged(uses.ports));
-  out.text("role", "*");
+  out.text("role", first.role);
+  if (first.executor) {
+    flat_labels(out, first.executor->labels);
+    out.text("type", "DEFAULT");
+  }
   for (const std::string_view key : {"tasks", "queued_tasks", "completed_tasks"}) {
     out.begin_array(key);
-    if (key == list) v0_task(out, record, master.framework_id());
+    for (const auto* task : tasks) {
+      if (task_list(*task) == key) v0_task(out, *task, master.framework_id());
+    }
     out.end_array();
   }
   out.end_object();
@@ -40,13 +64,12 @@ void framework(JsonWriter& out, const Master& master, const std::string& agent_i
   out.text("user", "root").number("failover_timeout", 604800).boolean("checkpoint", true);
   out.text("hostname", "").text("principal", "marathon");
   out.begin_array("roles").text("*").end_array().begin_array("executors");
-  for (const auto* task : master.tasks_on(agent_id, false)) executor(out, master, *task, "tasks");
-  for (const auto* task : master.tasks_on(agent_id, true)) {
-    executor(out, master, *task, "queued_tasks");
-  }
+  Records active = master.tasks_on(agent_id, false);
+  for (const auto* task : master.tasks_on(agent_id, true)) active.push_back(task);
+  for (const auto& [id, tasks] : by_executor(active)) executor(out, master, id, tasks);
   out.end_array().begin_array("completed_executors");
-  for (const auto* task : master.ended_on(agent_id)) {
-    executor(out, master, *task, "completed_tasks");
+  for (const auto& [id, tasks] : by_executor(master.ended_on(agent_id))) {
+    executor(out, master, id, tasks);
   }
   out.end_array().end_object();
 }

@@ -34,6 +34,7 @@ ApiResponse redirect(std::string location) {
 ApiResponse call(std::string_view type, const Master& master) {
   if (type == "GET_STATE") return json_answer(v1_get_state(master));
   if (type == "GET_TASKS") return json_answer(v1_get_tasks(master));
+  if (type == "GET_EXECUTORS") return json_answer(v1_get_executors(master));
   if (type == "GET_AGENTS") return json_answer(v1_get_agents(master));
   if (type == "GET_FRAMEWORKS") return json_answer(v1_get_frameworks(master));
   if (type == "GET_HEALTH") return json_answer(v1_get_health());

@@ -16,6 +16,7 @@ std::string v0_version();
 
 std::string v1_get_state(const Master&);
 std::string v1_get_tasks(const Master&);
+std::string v1_get_executors(const Master&);
 std::string v1_get_agents(const Master&);
 std::string v1_get_frameworks(const Master&);
 std::string v1_get_health();

@@ -29,19 +29,114 @@ void port_mappings(JsonWriter& out, const std::vector<PortForward>& forwards) {
 
 void resource_end(JsonWriter& out, ResourceForm form) {
   if (form == ResourceForm::total || form == ResourceForm::allocated) out.text("role", "*");
-  if (form == ResourceForm::task || form == ResourceForm::allocated) {
+  if (form == ResourceForm::allocated) {
     out.begin_object("allocation_info").text("role", "*").end_object();
   }
   out.end_object();
 }
 
+void scalar_members(JsonWriter& out, std::string_view name, double value) {
+  out.text("name", name).text("type", "SCALAR");
+  out.begin_object("scalar").number("value", value).end_object();
+}
+
+void range_members(JsonWriter& out, const std::vector<PortRange>& ports) {
+  out.text("name", "ports").text("type", "RANGES");
+  out.begin_object("ranges").begin_array("range");
+  for (const PortRange& range : ports) {
+    out.begin_object().integer("begin", range.begin).integer("end", range.end).end_object();
+  }
+  out.end_array().end_object();
+}
+
+/// Marathon keeps the order of the ports, and merges only those that ascend by one.
+std::vector<PortRange> consecutive_ranges(const std::vector<std::uint16_t>& ports) {
+  std::vector<PortRange> out;
+  for (const std::uint16_t port : ports) {
+    if (!out.empty() && port == out.back().end + 1) {
+      out.back().end = port;
+    } else {
+      out.push_back({.begin = port, .end = port});
+    }
+  }
+  return out;
+}
+
+/// Writes one resource per kind. `write_owner` adds the members that follow each amount.
+template <class Writer>
+void owned_resources(JsonWriter& out, const Allocation& amounts, const Writer& write_owner) {
+  const auto scalar = [&](std::string_view name, double value) {
+    scalar_members(out.begin_object(), name, value);
+    write_owner();
+    out.end_object();
+  };
+  scalar("cpus", amounts.cpus);
+  scalar("mem", amounts.mem);
+  if (amounts.disk > 0) scalar("disk", amounts.disk);
+  if (amounts.ports.empty()) return;
+  range_members(out.begin_object(), consecutive_ranges(amounts.ports));
+  write_owner();
+  out.end_object();
+}
+
+void allocation_info(JsonWriter& out, const std::string& role) {
+  out.begin_object("allocation_info").text("role", role).end_object();
+}
+
+void docker_members(JsonWriter& out, const MesosContainer& info, const std::string& task_id) {
+  out.begin_object("docker").text("image", info.image).text("network", info.docker_network);
+  port_mappings(out, info.forwards);
+  out.boolean("privileged", false).begin_array("parameters");
+  out.begin_object().text("key", "label").text("value", "MESOS_TASK_ID=" + task_id).end_object();
+  out.end_array().boolean("force_pull_image", false).end_object();
+  if (info.network_name.empty()) return;
+  out.begin_array("network_infos").begin_object().text("name", info.network_name);
+  out.end_object().end_array();
+}
+
+void requested_networks(JsonWriter& out, const MesosContainer& info) {
+  if (info.network_name.empty()) return;
+  const auto network = [&](const std::string& name, const std::vector<PortForward>& forwards) {
+    out.begin_object();
+    if (!info.in_pod) {
+      out.begin_array("ip_addresses").begin_object().text("protocol", "IPv4");
+      out.end_object().end_array();
+    }
+    out.text("name", name);
+    const auto labels = info.network_labels.find(name);
+    explicit_labels(out,
+                    labels == info.network_labels.end() ? std::vector<Label>{} : labels->second);
+    port_mappings(out, forwards);
+    out.end_object();
+  };
+  out.begin_array("network_infos");
+  network(info.network_name, info.forwards);
+  for (const MesosNetwork& further : info.further_networks) network(further.name, further.forwards);
+  out.end_array();
+}
+
 }  // namespace
 
 void Allocation::add(const MesosTask& task) {
+  add_task_only(task);
+  if (task.executor) add(*task.executor);
+}
+
+void Allocation::add(const MesosExecutor& executor) {
+  if (!executors.insert(executor.id).second) return;
+  cpus += executor.resources.cpus;
+  mem += executor.resources.mem;
+  disk += executor.resources.disk;
+  ports.insert(ports.end(), executor.ports.begin(), executor.ports.end());
+}
+
+void Allocation::add_task_only(const MesosTask& task) {
   cpus += task.cpus;
   mem += task.mem;
   disk += task.disk;
   ports.insert(ports.end(), task.ports.begin(), task.ports.end());
+  if (!task.reservation) return;
+  for (const MesosVolume& volume : task.reservation->volumes) disk += volume.size;
 }
 
 std::vector<PortRange> merged(std::vector<std::uint16_t> ports) {
@@ -76,20 +171,48 @@ void v0_resources(JsonWriter& out, std::string_view key, const Allocation& has,
 }
 
 void v1_scalar(JsonWriter& out, std::string_view name, double value, ResourceForm form) {
-  out.begin_object().text("name", name).text("type", "SCALAR");
-  out.begin_object("scalar").number("value", value).end_object();
+  scalar_members(out.begin_object(), name, value);
   resource_end(out, form);
 }
 
 void v1_ranges(JsonWriter& out, const std::vector<PortRange>& ports, ResourceForm form) {
   if (ports.empty()) return;
-  out.begin_object().text("name", "ports").text("type", "RANGES");
-  out.begin_object("ranges").begin_array("range");
-  for (const PortRange& range : ports) {
-    out.begin_object().integer("begin", range.begin).integer("end", range.end).end_object();
-  }
-  out.end_array().end_object();
+  range_members(out.begin_object(), ports);
   resource_end(out, form);
+}
+
+void v1_task_resources(JsonWriter& out, const MesosTask& task, const std::string& framework_id) {
+  const auto write_owner = [&] {
+    allocation_info(out, task.role);
+    if (!task.reservation) return;
+    out.begin_array("reservations").begin_object();
+    out.text("type", "DYNAMIC").text("role", task.role).text("principal", "marathon");
+    nested_labels(out, {{.key = "marathon_framework_id", .value = framework_id},
+                        {.key = "marathon_task_id", .value = task.reservation->instance_id}});
+    out.end_object().end_array();
+  };
+  out.begin_array("resources");
+  owned_resources(out, {.cpus = task.cpus, .mem = task.mem, .disk = task.disk, .ports = task.ports},
+                  write_owner);
+  if (task.reservation) {
+    for (const MesosVolume& volume : task.reservation->volumes) {
+      scalar_members(out.begin_object(), "disk", volume.size);
+      write_owner();
+      out.begin_object("disk").begin_object("persistence");
+      out.text("id", volume.id).text("principal", "marathon").end_object();
+      out.begin_object("volume").text("mode", "RW").text("container_path", volume.container_path);
+      out.end_object().end_object().end_object();
+    }
+  }
+  out.end_array();
+}
+
+void v1_executor_resources(JsonWriter& out, const MesosTask& task) {
+  Allocation amounts;
+  amounts.add(*task.executor);
+  out.begin_array("resources");
+  owned_resources(out, amounts, [&] { allocation_info(out, task.role); });
+  out.end_array();
 }
 
 void nested_labels(JsonWriter& out, const std::vector<Label>& labels) {
@@ -99,6 +222,11 @@ void nested_labels(JsonWriter& out, const std::vector<Label>& labels) {
   out.end_object();
 }
 
+void explicit_labels(JsonWriter& out, const std::vector<Label>& labels) {
+  if (labels.empty()) out.begin_object("labels").end_object();
+  nested_labels(out, labels);
+}
+
 void flat_labels(JsonWriter& out, const std::vector<Label>& labels) {
   if (!labels.empty()) key_values(out, labels);
 }
@@ -106,6 +234,33 @@ void flat_labels(JsonWriter& out, const std::vector<Label>& labels) {
 bool visible(const Master& master, const Master::TaskRecord& task) {
   const auto agent = master.agents().find(task.info.agent_id);
   return agent != master.agents().end() && agent->second.present;
+}
+
+std::vector<const Master::TaskRecord*> visible_tasks(const Master& master) {
+  std::vector<const Master::TaskRecord*> out;
+  for (const auto& [id, task] : master.tasks()) {
+    if (visible(master, task)) out.push_back(&task);
+  }
+  return out;
+}
+
+std::vector<const MesosTask*> one_task_per_executor(
+    const std::vector<const Master::TaskRecord*>& tasks) {
+  std::vector<const MesosTask*> out;
+  std::set<std::string> seen;
+  for (const Master::TaskRecord* task : tasks) {
+    const auto& executor = task->info.executor;
+    if (executor && seen.insert(executor->id).second) out.push_back(&task->info);
+  }
+  return out;
+}
+
+void container_id(JsonWriter& out, const MesosStatus& status) {
+  out.begin_object("container_id").text("value", status.container_id);
+  if (!status.parent_container_id.empty()) {
+    out.begin_object("parent").text("value", status.parent_container_id).end_object();
+  }
+  out.end_object();
 }
 
 void discovery(JsonWriter& out, const MesosTask& task) {
@@ -126,27 +281,16 @@ void discovery(JsonWriter& out, const MesosTask& task) {
   out.end_object().end_object();
 }
 
-void container(JsonWriter& out, const MesosContainer& has) {
-  out.begin_object("container").text("type", has.docker ? "DOCKER" : "MESOS");
-  if (has.docker) {
-    out.begin_object("docker").text("image", has.image);
-    if (!has.network_name.empty()) out.text("network", has.network_name);
-    port_mappings(out, has.forwards);
-    out.boolean("privileged", false).boolean("force_pull_image", false).end_object();
-  } else if (!has.network_name.empty()) {
-    const auto labels = [&](const std::string& network) {
-      const auto found = has.network_labels.find(network);
-      if (found != has.network_labels.end()) nested_labels(out, found->second);
-    };
-    out.begin_array("network_infos").begin_object().text("name", has.network_name);
-    labels(has.network_name);
-    port_mappings(out, has.forwards);
-    for (const MesosNetwork& network : has.further_networks) {
-      out.end_object().begin_object().text("name", network.name);
-      labels(network.name);
-      port_mappings(out, network.forwards);
-    }
-    out.end_object().end_array();
+void container(JsonWriter& out, const MesosContainer& info, const std::string& task_id) {
+  out.begin_object("container").text("type", info.docker ? "DOCKER" : "MESOS");
+  if (info.docker) {
+    docker_members(out, info, task_id);
+  } else if (info.in_pod) {
+    requested_networks(out, info);
+    out.begin_object("linux_info").boolean("share_cgroups", false).end_object();
+  } else {
+    out.begin_object("mesos").end_object();
+    requested_networks(out, info);
   }
   out.end_object();
 }
@@ -190,7 +334,7 @@ void network_infos(JsonWriter& out, const std::vector<MesosNetwork>& networks,
     }
     out.end_array();
     if (!network.name.empty()) out.text("name", network.name);
-    labels(out, network.labels);
+    if (network.labels) labels(out, *network.labels);
     port_mappings(out, network.forwards);
     out.end_object();
   }

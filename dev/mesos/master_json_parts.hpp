@@ -1,5 +1,6 @@
 #pragma once
 
+#include <set>
 #include <string>
 #include <vector>
 
@@ -16,8 +17,12 @@ struct Allocation {
   double mem = 0;
   double disk = 0;
   std::vector<std::uint16_t> ports;
+  std::set<std::string> executors = {};  // the IDs of those that are included
 
+  /// Adds the task, and its executor unless that is already included.
   void add(const MesosTask&);
+  void add_task_only(const MesosTask&);
+  void add(const MesosExecutor&);
   bool empty() const noexcept { return cpus == 0 && mem == 0 && disk == 0 && ports.empty(); }
 };
 
@@ -36,24 +41,36 @@ void v0_resources(JsonWriter&, std::string_view key, const Allocation&,
 enum class ResourceForm : std::uint8_t {
   offered,    // agent_info.resources: neither
   total,      // "role"
-  task,       // "allocation_info"
-  allocated,  // both
+  allocated,  // "role" and "allocation_info"
 };
 void v1_scalar(JsonWriter&, std::string_view name, double value, ResourceForm);
 void v1_ranges(JsonWriter&, const std::vector<PortRange>&, ResourceForm);
 
+/// Writes the member `resources` of a task or of its executor.
+void v1_task_resources(JsonWriter&, const MesosTask&, const std::string& framework_id);
+void v1_executor_resources(JsonWriter&, const MesosTask&);
+
 /// In protobuf's own JSON: {"labels":[{"key":..,"value":..}]}.
 void nested_labels(JsonWriter&, const std::vector<Label>&);
+/// Like nested_labels(), but writes an empty object if there are no labels.
+void explicit_labels(JsonWriter&, const std::vector<Label>&);
 /// /state flattens the labels of tasks: [{"key":..,"value":..}].
 void flat_labels(JsonWriter&, const std::vector<Label>&);
 
 /// Whether the master lists it: its agent is there.
 bool visible(const Master&, const Master::TaskRecord&);
 
+/// Returns the first task of each pod executor among `tasks`.
+std::vector<const MesosTask*> one_task_per_executor(
+    const std::vector<const Master::TaskRecord*>& tasks);
+/// Returns the tasks that the master lists.
+std::vector<const Master::TaskRecord*> visible_tasks(const Master&);
+
+void container_id(JsonWriter&, const MesosStatus&);
 void discovery(JsonWriter&, const MesosTask&);
-void container(JsonWriter&, const MesosContainer&);
+void container(JsonWriter&, const MesosContainer&, const std::string& task_id);
 void health_check(JsonWriter&, const MesosHealthCheck&);
-/// `labels` is flat_labels() for /state, and nested_labels() for the operator API.
+/// `labels` is flat_labels() for /state, and explicit_labels() for the operator API.
 void network_infos(JsonWriter&, const std::vector<MesosNetwork>&,
                    void (*labels)(JsonWriter&, const std::vector<Label>&));
 

@@ -19,8 +19,7 @@ void status(JsonWriter& out, const MesosStatus& status) {
   out.begin_object().text("state", to_string(status.state));
   out.number("timestamp", seconds(status.time));
   if (!status.container_id.empty()) {
-    out.begin_object("container_status").begin_object("container_id");
-    out.text("value", status.container_id).end_object();
+    container_id(out.begin_object("container_status"), status);
     network_infos(out, status.networks, flat_labels);
     out.end_object();
   }
@@ -59,6 +58,18 @@ void slave(JsonWriter& out, const Master& master, const Master::AgentRecord& rec
   out.end_object();
 }
 
+void pod_executor(JsonWriter& out, const MesosTask& task, const std::string& framework_id) {
+  Allocation uses;
+  uses.add(*task.executor);
+  out.begin_object().text("executor_id", task.executor->id).text("name", "");
+  out.text("framework_id", framework_id).begin_object("command");
+  out.begin_array("argv").end_array().begin_array("uris").end_array().end_object();
+  v0_resources(out, "resources", uses, merged(uses.ports));
+  out.text("role", task.role);
+  flat_labels(out, task.executor->labels);
+  out.text("type", "DEFAULT").text("slave_id", task.agent_id).end_object();
+}
+
 void framework(JsonWriter& out, const Master& master) {
   const Master::FrameworkRecord& record = master.framework();
   Allocation uses;
@@ -84,8 +95,11 @@ void framework(JsonWriter& out, const Master& master) {
   }
   out.end_array().begin_array("unreachable_tasks").end_array().begin_array("completed_tasks");
   for (const auto& one : master.completed()) v0_task(out, one, record.id);
-  out.end_array().begin_array("offers").end_array().begin_array("executors").end_array();
-  out.begin_object("offer_constraints").end_object().end_object();
+  out.end_array().begin_array("offers").end_array().begin_array("executors");
+  for (const MesosTask* task : one_task_per_executor(visible_tasks(master))) {
+    pod_executor(out, *task, record.id);
+  }
+  out.end_array().begin_object("offer_constraints").end_object().end_object();
 }
 
 void identity(JsonWriter& out, const Master& master) {
@@ -114,19 +128,19 @@ void identity(JsonWriter& out, const Master& master) {
 void v0_task(JsonWriter& out, const Master::TaskRecord& record, const std::string& framework_id) {
   const MesosTask& info = record.info;
   Allocation uses;
-  uses.add(info);
+  uses.add_task_only(info);
   out.begin_object().text("id", info.id).text("name", info.name);
   out.text("framework_id", framework_id)
-      .text("executor_id", info.executor_id)
+      .text("executor_id", info.executor ? info.executor->id : "")
       .text("slave_id", info.agent_id);
   out.text("state", to_string(record.state));
   v0_resources(out, "resources", uses, merged(info.ports));
-  out.text("role", "*").begin_array("statuses");
+  out.text("role", info.role).begin_array("statuses");
   for (const MesosStatus& one : record.statuses) status(out, one);
   out.end_array();
   flat_labels(out, info.labels);
   discovery(out, info);
-  if (info.container) container(out, *info.container);
+  if (info.container) container(out, *info.container, info.id);
   if (info.health_check) health_check(out, *info.health_check);
   out.end_object();
 }

@@ -42,6 +42,15 @@ void scalars(JsonWriter& out, double cpus, double mem, double disk, ResourceForm
 
 const std::vector<PortRange> kAgentPorts{{.begin = 31000, .end = 32000}};
 
+/// The emulator does not run general checks, so the result is always empty.
+void check_status(JsonWriter& out, HealthKind kind) {
+  const auto [type, member] = kind == HealthKind::http  ? std::pair{"HTTP", "http"}
+                              : kind == HealthKind::tcp ? std::pair{"TCP", "tcp"}
+                                                        : std::pair{"COMMAND", "command"};
+  out.begin_object("check_status").text("type", type).begin_object(member);
+  out.end_object().end_object();
+}
+
 void status(JsonWriter& out, const MesosTask& task, const MesosStatus& status) {
   out.begin_object();
   id(out, "task_id", task.id);
@@ -51,15 +60,15 @@ void status(JsonWriter& out, const MesosTask& task, const MesosStatus& status) {
   if (status.reason != StatusReason::none) out.text("reason", reason_name(status.reason));
   id(out, "agent_id", task.agent_id);
   // A command task's executor has the task's name, here and nowhere else.
-  if (!status.from_master)
-    id(out, "executor_id", task.executor_id.empty() ? task.id : task.executor_id);
+  if (!status.from_master) id(out, "executor_id", task.executor ? task.executor->id : task.id);
   out.number("timestamp", seconds(status.time));
   if (!status.uuid.empty()) out.text("uuid", status.uuid);
   if (status.healthy) out.boolean("healthy", *status.healthy);
+  if (task.general_check && !status.from_master) check_status(out, *task.general_check);
   if (!status.container_id.empty()) {
     out.begin_object("container_status");
-    id(out, "container_id", status.container_id);
-    network_infos(out, status.networks, nested_labels);
+    container_id(out, status);
+    network_infos(out, status.networks, explicit_labels);
     if (status.executor_pid > 0) out.integer("executor_pid", status.executor_pid);
     out.end_object();
   }
@@ -183,10 +192,32 @@ void agents_member(JsonWriter& out, const Master& master) {
   out.end_array().end_object();
 }
 
+/// Writes the ExecutorInfo of a pod's task.
+void executor_info(JsonWriter& out, const MesosTask& task, const std::string& framework_id) {
+  out.begin_object("executor_info").text("type", "DEFAULT");
+  id(out, "executor_id", task.executor->id);
+  id(out, "framework_id", framework_id);
+  container(out, task.executor->container, task.id);
+  v1_executor_resources(out, task);
+  explicit_labels(out, task.executor->labels);
+  out.end_object();
+}
+
+/// A master does not list the executors of command tasks.
+void executors_member(JsonWriter& out, const Master& master) {
+  out.begin_object("get_executors").begin_array("executors");
+  for (const MesosTask* task : one_task_per_executor(visible_tasks(master))) {
+    executor_info(out.begin_object(), *task, master.framework_id());
+    id(out, "agent_id", task->agent_id);
+    out.end_object();
+  }
+  out.end_array().end_object();
+}
+
 void state_member(JsonWriter& out, const Master& master) {
   out.begin_object("get_state");
   tasks_member(out, master);
-  out.begin_object("get_executors").begin_array("executors").end_array().end_object();
+  executors_member(out, master);
   frameworks_member(out, master);
   agents_member(out, master);
   out.end_object();
@@ -224,14 +255,10 @@ void v1_task(JsonWriter& out, const Master::TaskRecord& record, const std::strin
   out.begin_object().text("name", info.name);
   id(out, "task_id", info.id);
   id(out, "framework_id", framework_id);
-  if (!info.executor_id.empty()) id(out, "executor_id", info.executor_id);
+  if (info.executor) id(out, "executor_id", info.executor->id);
   id(out, "agent_id", info.agent_id);
-  out.text("state", to_string(record.state)).begin_array("resources");
-  scalars(out, info.cpus, info.mem, info.disk, ResourceForm::task);
-  std::vector<PortRange> ports;  // not merged: one range per port, as the scheduler asked
-  for (const std::uint16_t port : info.ports) ports.push_back({.begin = port, .end = port});
-  v1_ranges(out, ports, ResourceForm::task);
-  out.end_array();
+  out.text("state", to_string(record.state));
+  v1_task_resources(out, info, framework_id);
   if (!record.statuses.empty()) {
     out.begin_array("statuses");
     for (const MesosStatus& one : record.statuses) status(out, info, one);
@@ -243,8 +270,13 @@ void v1_task(JsonWriter& out, const Master::TaskRecord& record, const std::strin
   }
   nested_labels(out, info.labels);
   discovery(out, info);
-  if (info.container) container(out, *info.container);
+  if (info.container) container(out, *info.container, info.id);
   if (info.health_check) health_check(out, *info.health_check);
+  if (info.kill_grace_seconds) {
+    time(out.begin_object("kill_policy"), "grace_period",
+         static_cast<WallTime>(*info.kill_grace_seconds * 1e9));
+    out.end_object();
+  }
   out.end_object();
 }
 
@@ -261,8 +293,12 @@ std::string v1_agent_get_state(const Master& master, const std::string& agent_id
   write("launched_tasks", master.tasks_on(agent_id, false));
   out.begin_array("terminated_tasks").end_array();
   write("completed_tasks", master.ended_on(agent_id));
-  out.end_object().begin_object("get_executors").begin_array("executors").end_array();
-  out.begin_array("completed_executors").end_array().end_object();
+  out.end_object().begin_object("get_executors").begin_array("executors");
+  for (const MesosTask* task : one_task_per_executor(master.tasks_on(agent_id, false))) {
+    executor_info(out.begin_object(), *task, master.framework_id());
+    out.end_object();
+  }
+  out.end_array().begin_array("completed_executors").end_array().end_object();
   out.begin_object("get_frameworks").begin_array("frameworks");
   if (!master.tasks_on(agent_id, false).empty()) {
     out.begin_object();
@@ -285,6 +321,9 @@ std::string v1_get_state(const Master& master) {
 }
 std::string v1_get_tasks(const Master& master) {
   return answer<const Master&>("GET_TASKS", tasks_member, master);
+}
+std::string v1_get_executors(const Master& master) {
+  return answer<const Master&>("GET_EXECUTORS", executors_member, master);
 }
 std::string v1_get_agents(const Master& master) {
   return answer<const Master&>("GET_AGENTS", agents_member, master);

@@ -41,16 +41,39 @@ struct MesosNetwork {
   std::vector<std::string> addresses;  // IPv6 carries its prefix length, as Mesos' CNI leaves it
   std::string name;                    // empty for host networking
   std::vector<PortForward> forwards;
-  std::vector<Label> labels = {};
+  std::optional<std::vector<Label>> labels = {};  // Marathon sets them even if there are none
 };
 
 struct MesosContainer {
   bool docker = false;
   std::string image;         // of a Docker container
-  std::string network_name;  // of a Mesos container; for Docker "BRIDGE" or "USER"
+  std::string network_name;  // empty for the host network and for Docker's bridge
   std::vector<PortForward> forwards;
   std::vector<MesosNetwork> further_networks = {};                // without addresses
   std::map<std::string, std::vector<Label>> network_labels = {};  // by network name
+  std::string docker_network = {};                                // "HOST", "BRIDGE" or "USER"
+  bool in_pod = false;  // belongs to a pod's executor or to one of its tasks
+};
+
+/// The executor of a pod's instance. It runs one task per container.
+struct MesosExecutor {
+  std::string id;
+  ExecutorResources resources;  // in addition to those of its tasks
+  std::vector<std::uint16_t> ports;
+  std::vector<Label> labels;
+  MesosContainer container;
+};
+
+struct MesosVolume {
+  std::string id;
+  std::string container_path;
+  double size = 0;  // MiB
+};
+
+/// Marathon reserves all resources of an instance that has a persistent volume.
+struct MesosReservation {
+  std::string instance_id;
+  std::vector<MesosVolume> volumes = {};
 };
 
 struct MesosPort {
@@ -99,7 +122,11 @@ struct MesosTask {
   std::optional<MesosContainer> container;
   std::optional<MesosHealthCheck> health_check;
   bool has_discovery = true;
-  std::string executor_id = {};  // set only for the tasks of a pod
+  std::optional<MesosExecutor> executor = {};  // set only for the tasks of a pod
+  std::string role = "*";
+  std::optional<MesosReservation> reservation = {};
+  std::optional<HealthKind> general_check = {};
+  std::optional<double> kill_grace_seconds = {};
 };
 
 enum class StatusReason : std::uint8_t {
@@ -119,6 +146,7 @@ struct MesosStatus {
   std::optional<bool> healthy{};
   // The container's part; all empty in an update of the master's own.
   std::string container_id{};
+  std::string parent_container_id{};  // the executor's container, for the tasks of a pod
   std::vector<MesosNetwork> networks{};
   std::int64_t executor_pid = 0;
   std::string uuid{};  // base64; filled in by Master

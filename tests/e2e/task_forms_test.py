@@ -13,7 +13,7 @@ OTHER_SCHEDULER = {"discoveryInfo": False, "taskId": "job-{n}-{uuid}"}
 
 def container(name, port, endpoint):
     return {"name": name, "exec": {"command": {"shell": f"exec muster-dev serve --http {port} --text {name}"}},
-            "endpoints": [{"name": name, **endpoint}], "labels": {f"vip_port_{port}": f"tcp://{name}:80"}}
+            "endpoints": [{"name": name, "protocol": ["tcp"], **endpoint}], "labels": {f"vip_port_{port}": f"tcp://{name}:80"}}
 
 
 DEFINITIONS = [

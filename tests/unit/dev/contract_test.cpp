@@ -3,6 +3,7 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/support/histories.hpp"
 #include "tests/support/skip.hpp"
 #include "tests/support/source_dir.hpp"
 #include "tests/unit/dev/life.hpp"
@@ -81,6 +82,14 @@ Shapes excerpt() {
           {"attributes"});
   for (const char* name : {"events.jsonl", "events-containers.jsonl"}) {
     for (const json::object& event : read_lines(kFixtures + name)) add_event(out, event);
+  }
+  // Only these tasks were launched by a real Marathon. Both APIs write a container in the same way.
+  for (const json::value& line : read_marathon_recording("definitions")) {
+    if (!line.as_object().contains("tasks")) continue;
+    for (const json::value& task : list(line.as_object(), "tasks")) {
+      add_v1_task(out, task.as_object(), "GET_STATE");
+      if (!task.as_object().contains("executor_id")) add_definition(out, "v0", task.as_object());
+    }
   }
   return out;
 }

@@ -213,13 +213,12 @@ TEST_CASE("a task that is over is in the completed list, and only so many of the
   CHECK(life.master.completed().back().state == MesosState::finished);
 }
 
-TEST_CASE("neighbouring ports are one range in a state and each its own in a task") {
+TEST_CASE("consecutive ports form one range in both APIs") {
   Life life;
   life.run(R"({"id": "/a", "cmd": "x", "ports": [0, 0, 0]})");
   const std::string state = v0_state(life.master);
   CHECK(state.find("\"ports\":\"[31000-31002]\"") != std::string::npos);
-  CHECK(v1_get_tasks(life.master)
-            .find(R"("range":[{"begin":31000,"end":31000},{"begin":31001,"end":31001})") !=
+  CHECK(v1_get_tasks(life.master).find(R"("range":[{"begin":31000,"end":31002}])") !=
         std::string::npos);
 }
 

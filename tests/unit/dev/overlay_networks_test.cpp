@@ -6,14 +6,14 @@
 
 using namespace muster::dev;
 
-TEST_CASE("overlay networks are created for Mesos containers, up to the limit per node") {
+TEST_CASE("overlay networks are created for container networks, up to the limit per node") {
   const auto apps = parse_apps(R"([
     {"id": "/host", "cmd": "x"},
     {"id": "/bridge", "cmd": "x", "networks": [{"mode": "container/bridge"}]},
     {"id": "/a", "cmd": "x", "networks": [{"mode": "container", "name": "dcos"}]},
     {"id": "/b", "cmd": "x", "networks": [{"mode": "container", "name": "dcos"}]},
     {"id": "/docker", "container": {"type": "DOCKER", "docker": {"image": "i"}},
-     "networks": [{"mode": "container", "name": "other"}]},
+     "networks": [{"mode": "container", "name": "one"}]},
     {"id": "/long", "cmd": "x", "networks": [{"mode": "container", "name": "longer-than-13"}]},
     {"id": "/dot", "cmd": "x", "networks": [{"mode": "container", "name": "a.b"}]},
     {"id": "/1", "cmd": "x", "networks": [{"mode": "container", "name": "one"}]},
@@ -25,7 +25,7 @@ TEST_CASE("overlay networks are created for Mesos containers, up to the limit pe
   CHECK(networks == std::vector<std::string>{"dcos", "one", "two", "three"});
   std::string in;
   for (const App& app : apps->apps) in += runs_on_networks(app, networks) ? app.id : "";
-  CHECK(in == "/a/b/1/2/3");
+  CHECK(in == "/a/b/docker/1/2/3");
   CHECK(network_sections({"dcos", "one"}, true) ==
         "[network.dcos]\nsubnet = \"9.0.0.0/16\"\nsubnet6 = \"fd09:0:0:0::/64\"\n"
         "[network.one]\nsubnet = \"9.1.0.0/16\"\nsubnet6 = \"fd09:0:0:1::/64\"\n");

@@ -215,7 +215,7 @@ TEST_CASE("a Docker container shows its agent's address until it runs") {
   const Placement at{.node = 1, .host_ports = {31000}, .container_host = 3};
   CHECK(mesos_networks(app, at, false)[0].addresses == std::vector<std::string>{"10.66.0.1"});
   CHECK(mesos_networks(app, at, true)[0].addresses == std::vector<std::string>{"10.67.1.3"});
-  CHECK(mesos_task(app, at, "d", "S0").container->network_name == "BRIDGE");
+  CHECK(mesos_task(app, at, "d", "S0").container->docker_network == "BRIDGE");
 }
 
 TEST_CASE("task ids are Marathon's") {
