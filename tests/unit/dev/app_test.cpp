@@ -160,8 +160,8 @@ TEST_CASE("what has no effect here is said, not refused") {
     "constraints": [["hostname", "UNIQUE"]], "healthChecks": [{"protocol": "HTTP"}]})");
   REQUIRE(result.has_value());
   REQUIRE(result->notices.size() == 3);
-  CHECK(result->notices[0].starts_with("/acceptedResourceRoles: "));
-  CHECK(result->notices[1].starts_with("/constraints: "));
+  CHECK(result->notices[0].starts_with("/constraints: "));
+  CHECK(result->notices[1].starts_with("/acceptedResourceRoles: "));
   CHECK(result->notices[2].starts_with("/healthChecks/0: "));
   CHECK_FALSE(result->apps[0].checks.at(0).by_mesos);
 }
