@@ -155,8 +155,7 @@ TEST_CASE("ports mean what they mean to Marathon") {
 }
 
 TEST_CASE("what has no effect here is said, not refused") {
-  const auto result =
-      parse_apps(R"({"id": "/a", "cmd": "x", "acceptedResourceRoles": ["public"],
+  const auto result = parse_apps(R"({"id": "/a", "cmd": "x", "acceptedResourceRoles": ["public"],
     "constraints": [["hostname", "UNIQUE"]], "healthChecks": [{"protocol": "HTTP"}]})");
   REQUIRE(result.has_value());
   REQUIRE(result->notices.size() == 3);
