@@ -7,8 +7,10 @@ muster_library(dev::core
     mesos/master_faults.hpp mesos/master_json.hpp mesos/master_json_parts.hpp mesos/master_model.hpp mesos/master_state.hpp merge_toml.hpp cluster/network_plan.hpp
     cluster/overlay_networks.hpp apps/port_pool.hpp apps/task_group.hpp apps/task_plan.hpp terminal.hpp
     apps/app_recovery.hpp apps/app_validation.hpp apps/label_order.hpp
+    marathon/marathon_checks.hpp marathon/marathon_instances.hpp marathon/marathon_model.hpp marathon/marathon_scheduler.hpp marathon/marathon_write_api.hpp
   SOURCES mesos/agent_api.cpp mesos/agent_json.cpp apps/app_fields.cpp apps/app_health.cpp apps/app_parse.cpp apps/app_ports.cpp apps/app_reader.cpp apps/app_text.cpp load/dns_query.cpp json_writer.cpp load/load_report.cpp
     marathon/marathon_api.cpp marathon/marathon_events.cpp marathon/marathon_info.cpp marathon/marathon_json.cpp marathon/marathon_json_parts.cpp marathon/marathon_state.cpp
+    marathon/marathon_checks.cpp marathon/marathon_deployment_json.cpp marathon/marathon_instances.cpp marathon/marathon_model.cpp marathon/marathon_scheduler.cpp marathon/marathon_write_api.cpp
     mesos/master_api.cpp mesos/master_faults.cpp mesos/master_json_parts.cpp mesos/master_json_v0.cpp mesos/master_json_v1.cpp mesos/master_state.cpp merge_toml.cpp
     cluster/network_plan.cpp cluster/overlay_networks.cpp apps/port_pool.cpp apps/task_environment.cpp apps/task_plan.cpp terminal.cpp
     apps/app_pods.cpp apps/task_group.cpp

@@ -185,7 +185,8 @@ asio::awaitable<bool> HttpServer::Impl::deliver(beast::tcp_stream& socket, std::
   if (cut) bytes.resize(*how.octets);
   if (how.octets) *how.octets -= bytes.size();
   const std::size_t piece = how.pause_ms > 0 ? kTrickle : bytes.size();
-  asio::steady_timer pause{executor};
+  asio::steady_timer pause{executor, std::chrono::milliseconds{how.delay_ms}};
+  if (how.delay_ms > 0) co_await pause.async_wait(kToken);
   for (std::size_t at = 0; at < bytes.size(); at += piece) {
     if (how.pause_ms > 0) {
       pause.expires_after(std::chrono::milliseconds{how.pause_ms});

@@ -131,6 +131,15 @@ class CommandLine {
     app_.add_option("--marathon-credentials", run_.marathon_credentials,
                     "Require these credentials for requests to Marathon")
         ->type_name("USER:PASSWORD");
+    app_.add_flag("--no-task-killing", run_.no_task_killing,
+                  "Keep stopping tasks in TASK_RUNNING, as Marathon does by default");
+    app_.add_flag("--slow-acknowledgements", run_.slow_acknowledgements,
+                  "Report a task as running in the event that carries its TASK_STARTING");
+    app_.add_option("--reconciliation-interval", run_.reconciliation_seconds,
+                    "Apply a nonzero unreachableStrategy at this interval")
+        ->type_name("SECONDS")
+        ->check(CLI::Range(0.1, 86400.0))
+        ->capture_default_str();
     app_.add_option("--ready-file", run_.ready_file,
                     "Create this file when all apps are running and all nodes are ready")
         ->type_name("FILE");

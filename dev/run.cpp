@@ -78,6 +78,10 @@ void run_named_cluster(const std::string& name, const RunOptions& options) {
       options.marathon_credentials.find(':') == std::string::npos) {
     throw UsageError{"--marathon-credentials: expected USER:PASSWORD"};
   }
+  cluster.marathon_options = {.task_killing = !options.no_task_killing,
+                              .reconciliation_seconds = options.reconciliation_seconds};
+  cluster.slow_acknowledgements = options.slow_acknowledgements;
+  cluster.stand_ins = options.stand_ins;
   cluster.apps = load_apps(options.files, options.stand_ins);
   cluster.muster = find_muster(options.muster);
   const fs::path cni = fs::path{cluster.muster}.parent_path() / "muster-cni";

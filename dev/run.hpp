@@ -16,6 +16,9 @@ struct RunOptions {
   bool edge = false;
   bool marathon = false;
   std::string marathon_credentials;
+  bool no_task_killing = false;
+  bool slow_acknowledgements = false;
+  double reconciliation_seconds = 600;  // Marathon's default
   std::string ready_file;
 };
 

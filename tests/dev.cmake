@@ -5,6 +5,10 @@ muster_test(dev_test LABEL unit
     unit/dev/app_validation_test.cpp unit/dev/recorded_definitions_test.cpp unit/dev/task_group_test.cpp
   DEPENDS muster::dev::io muster_histories)
 
+muster_test(dev_deployment_test LABEL unit
+  SOURCES unit/dev/marathon_deployment_test.cpp unit/dev/marathon_history_test.cpp unit/dev/marathon_replay.cpp
+  DEPENDS muster::dev::core muster_histories)
+
 # Whole clusters of muster-dev, with a stand-in for muster.
 function(muster_dev_case case name)
   muster_script_test("muster-dev: ${name}" COMMAND unit/dev/cluster_test.py $<TARGET_FILE:muster-dev> ${case})
@@ -13,6 +17,8 @@ muster_dev_case(life "the task lifecycle matches recordings of Mesos")
 muster_dev_case(nodes "commands control nodes, containers, daemons and the master")
 muster_dev_case(agents "Mesos agents stop, reregister, and return with new IDs")
 muster_dev_case(marathon "Marathon runs health checks, sends events, and loses results on failover")
+muster_dev_case(deploy "Marathon's API deploys, rolls back, suspends and deletes an app")
+muster_dev_case(statuses "Mesos reports slow acknowledgements and the health of each container of a pod")
 muster_dev_case(terminal "exec provides a terminal")
 muster_dev_case(read "apps with unavailable images run with stand-ins")
 muster_dev_case(wrong "errors are reported with exit status 1 or 2")

@@ -103,6 +103,13 @@ struct PersistentVolume {
   friend bool operator==(const PersistentVolume&, const PersistentVolume&) = default;
 };
 
+/// The JSON object that an app was read from, which a partial update starts with. Its spelling does
+/// not affect the comparison of apps.
+struct AppSource {
+  std::string json;
+  friend bool operator==(const AppSource&, const AppSource&) { return true; }
+};
+
 /// A Marathon app definition, as far as a launcher of local processes can honour it.
 struct App {
   std::string id;  // absolute: "/product/web"
@@ -150,6 +157,7 @@ struct App {
   /// The upgradeStrategy, as fractions of `instances`.
   double minimum_health_capacity = 1;
   double maximum_over_capacity = 1;
+  AppSource source = {};
   friend bool operator==(const App&, const App&) = default;
 };
 

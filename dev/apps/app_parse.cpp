@@ -2,6 +2,7 @@
 #include <set>
 
 #include <boost/json/parser.hpp>
+#include <boost/json/serialize.hpp>
 
 #include "base/file_text.hpp"
 #include "base/text.hpp"
@@ -173,6 +174,7 @@ class FileReader {
     }
     refuse_others(place);
     App out;
+    out.source.json = json::serialize(place.value());
     out.id = path_field(*id, group);
     if (out.id.empty()) id->expected(kWantedId);
     place.read_if_valid("role", [&out](const JsonPlace& role) {

@@ -285,10 +285,4 @@ CheckTarget outer_target(const App& app, const AppHealthCheck& check, const Plac
   return {.address = own.empty() ? node_address(at.node) : own, .port = inner};
 }
 
-double Backoff::failed() noexcept {
-  delay_ = std::min(delay_ == 0 ? app_->backoff_seconds : delay_ * app_->backoff_factor,
-                    app_->max_launch_delay_seconds);
-  return delay_;
-}
-
 }  // namespace muster::dev

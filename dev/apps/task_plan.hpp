@@ -83,17 +83,4 @@ struct CheckTarget {
 };
 CheckTarget outer_target(const App& app, const AppHealthCheck& check, const Placement& at);
 
-/// Marathon's launch delay after failures in a row.
-class Backoff {
- public:
-  explicit Backoff(const App& app) : app_{&app} {}
-  /// Seconds to wait before the next launch after a failure.
-  double failed() noexcept;
-  void succeeded() noexcept { delay_ = 0; }
-
- private:
-  const App* app_;
-  double delay_ = 0;
-};
-
 }  // namespace muster::dev

@@ -149,17 +149,19 @@ int Cluster::run() {
                        .allow_marathon = has_marathon_checks(options_.apps, cni_->networks()),
                        .path = options_.path,
                        .report = report});
-  launcher_ = std::make_unique<Launcher>(Launcher::Context{.executor = io_.get_executor(),
-                                                           .master = *master_,
-                                                           .marathon = *marathon_,
-                                                           .nodes = network_.nodes,
-                                                           .reaper = reaper_,
-                                                           .cni = *cni_,
-                                                           .master_net = network_.master.get(),
-                                                           .publish = [this] { publish(); },
-                                                           .report = report,
-                                                           .path = options_.path,
-                                                           .seed = std::random_device{}()});
+  launcher_ = std::make_unique<Launcher>(
+      Launcher::Context{.executor = io_.get_executor(),
+                        .master = *master_,
+                        .marathon = *marathon_,
+                        .nodes = network_.nodes,
+                        .reaper = reaper_,
+                        .cni = *cni_,
+                        .master_net = network_.master.get(),
+                        .publish = [this] { publish(); },
+                        .report = report,
+                        .path = options_.path,
+                        .seed = std::random_device{}(),
+                        .slow_acknowledgements = options_.slow_acknowledgements});
   control_ = std::make_unique<ControlServer>(
       io_.get_executor(), std::move(handles_.control),
       [this](boost::json::object request, ControlServer::Progress progress) {
@@ -666,15 +668,17 @@ asio::awaitable<void> Cluster::take_over() {
 // ---- Marathon ----------------------------------------------------------------------------------
 
 void Cluster::start_marathon() {
-  marathon_ = std::make_unique<Marathon>(std::random_device{}());
-  marathon_server_ = std::make_unique<MarathonServer>(MarathonServer::Context{
-      .executor = io_.get_executor(),
-      .marathon = *marathon_,
-      .net = network_.master.get(),
-      .addresses = {master_address(), standby_address()},
-      .framework_id = master_->framework_id(),
-      .credentials = options_.marathon_credentials,
-      .kill = [this](const std::string& task_id) { launcher_->kill_unhealthy(task_id); }});
+  marathon_ =
+      std::make_unique<Marathon>(std::random_device{}(), wall_now(), options_.marathon_options);
+  marathon_server_ = std::make_unique<MarathonServer>(
+      MarathonServer::Context{.executor = io_.get_executor(),
+                              .marathon = *marathon_,
+                              .net = network_.master.get(),
+                              .addresses = {master_address(), standby_address()},
+                              .framework_id = master_->framework_id(),
+                              .credentials = options_.marathon_credentials,
+                              .stand_ins = options_.stand_ins,
+                              .follow_orders = [this] { launcher_->follow_orders(); }});
   marathon_server_->start();
 }
 

@@ -9,6 +9,7 @@
 
 #include "base/io/unique_fd.hpp"
 #include "dev/apps/app.hpp"
+#include "dev/marathon/marathon_model.hpp"
 
 namespace muster::dev {
 
@@ -24,6 +25,10 @@ struct ClusterOptions {
   std::string extra_config;          // TOML, laid over every node's configuration
   std::string path;                  // PATH of tasks and of `exec`
   std::vector<App> apps;
+  bool stand_ins = false;  // also for the apps that are deployed later
+  MarathonOptions marathon_options;
+  /// The master learns that a task runs before it has passed on its TASK_STARTING.
+  bool slow_acknowledgements = false;
   bool color = false;  // the terminal can rewrite its last line
 };
 

@@ -1,7 +1,6 @@
 #include "dev/cluster/launcher.hpp"
 
 #include <algorithm>
-#include <array>
 #include <csignal>
 #include <cstdint>
 #include <cstdio>
@@ -11,6 +10,7 @@
 #include <sys/wait.h>
 
 #include <boost/asio/as_tuple.hpp>
+#include <boost/asio/post.hpp>
 
 #include "base/io/token.hpp"
 #include "dev/apps/task_group.hpp"
@@ -28,8 +28,6 @@ constexpr auto kStartingToRunning = std::chrono::milliseconds{9};
 constexpr Duration kKillingIsTold{50};
 // A launch that finds no port or address is tried again, as offers come again.
 constexpr double kOfferSeconds = 1;
-// An instance that ran this long has not failed at once: its app's launch delay starts anew.
-constexpr double kStableSeconds = 20;
 
 std::string exit_message(int status) {
   if (WIFSIGNALED(status)) {
@@ -44,15 +42,9 @@ std::string short_seconds(double seconds) {
   return text;
 }
 
-/// Marathon's have the time in them: version 1 (RFC 9562 §5.1), in steps of 100 ns since 1582.
-std::string instance_uuid(Rng& rng) {
-  constexpr std::uint64_t kTo1970 = 0x01B21DD213814000;
-  const std::uint64_t ticks = kTo1970 + static_cast<std::uint64_t>(wall_now()) / 100;
-  std::array<char, 20> time{};
-  std::snprintf(
-      time.data(), time.size(), "%08x-%04x-1%03x", static_cast<unsigned>(ticks & 0xFFFFFFFF),
-      static_cast<unsigned>(ticks >> 32 & 0xFFFF), static_cast<unsigned>(ticks >> 48 & 0xFFF));
-  return time.data() + make_uuid(rng).substr(18);
+/// Commands accept an app ID without its leading slash.
+std::string absolute_id(const std::string& app_id) {
+  return app_id.starts_with('/') ? app_id : "/" + app_id;
 }
 
 std::string reachable_at(const App& app, const Placement& at) {
@@ -74,6 +66,12 @@ std::string reachable_at(const App& app, const Placement& at) {
   return out.empty() ? own_address(at) : out;
 }
 
+/// Returns nothing while no check fails and some have no result.
+std::optional<bool> all_pass(const std::map<std::size_t, bool>& results, std::size_t checks) {
+  if (std::ranges::any_of(results, [](const auto& entry) { return !entry.second; })) return false;
+  return results.size() == checks ? std::optional{true} : std::nullopt;
+}
+
 // Health checkers look whether their task is still there this often.
 constexpr double kNapSeconds = 0.25;
 
@@ -90,94 +88,100 @@ Launcher::Launcher(Context context)
 
 void Launcher::start(std::vector<App> apps) {
   assign_service_ports(apps);
-  for (App& app : apps) {
-    Running& running = apps_.emplace_back();
-    running.wanted = app.instances;
-    running.app = std::move(app);
-    if (running.app.version.empty()) running.app.version = marathon_time(wall_now());
-    context_.marathon.add_app(running.app, wall_now());
-    ensure_slots(running);
+  for (App& app : apps) (void)context_.marathon.put(std::move(app), {.now = wall_now()});
+  apply_change();
+}
+
+void Launcher::apply_change() {
+  context_.marathon.store(wall_now());
+  context_.publish();
+  follow_orders();
+}
+
+void Launcher::follow_orders() {
+  for (const Order& order : context_.marathon.take_orders()) {
+    Slot* slot = find_slot(order.task);
+    if (slot == nullptr) {
+      const Instance* instance = context_.marathon.find_instance(order.task);
+      if (instance != nullptr && instance->is_scheduled()) occupy_slot(*instance);
+      continue;
+    }
+    if (order.kind != Order::Kind::launch && slot->task && slot->task->id == order.task.task_id) {
+      const bool is_unhealthy = order.kind == Order::Kind::kill_unhealthy;
+      // Marathon repeats the order after the next failed check, or when the agent returns.
+      if (outages_.contains(slot->task->at.node)) continue;
+      if (is_unhealthy && (slot->kill || node_of(*slot->task).cut_off)) continue;
+      slot->kill = true;
+      if (is_unhealthy) slot->unhealthy_kill = true;
+    }
+    slot->wake.cancel();
   }
 }
 
-void Launcher::ensure_slots(Running& running) {
-  const auto replaced =
-      static_cast<std::size_t>(std::ranges::count(running.slots, true, &Slot::replaced));
-  while (running.slots.size() - replaced < running.wanted) {
-    running.slots.emplace_back(running.app, static_cast<unsigned>(running.slots.size() + 1),
-                               context_.executor);
-  }
-  unsigned rank = 0;
-  for (Slot& slot : running.slots) {
-    if (slot.replaced) continue;
-    slot.wanted = ++rank <= running.wanted;
-    if (slot.wanted && !slot.live) {
-      slot.live = true;
-      // Marathon suspends a resident instance when it scales down, and resumes it later.
-      if (slot.reserved_node == 0) {
-        slot.uuid = instance_uuid(rng_);
-        slot.incarnation = 0;
-      }
-      tasks_.spawn(live(slot));
-    } else if (!slot.wanted) {
-      slot.kill = true;
-      slot.wake.cancel();
-    }
-  }
+void Launcher::occupy_slot(const Instance& instance) {
+  std::list<Slot>& slots = slots_[instance.app().id];
+  const auto free = std::ranges::find(slots, std::string{}, &Slot::instance_id);
+  Slot& slot = free != slots.end()
+                   ? *free
+                   : slots.emplace_back(static_cast<unsigned>(slots.size() + 1), context_.executor);
+  slot.instance_id = instance.id;
+  slot.app = {instance.definition, &instance.app()};
+  tasks_.spawn(live(slot));
+}
+
+const Instance* Launcher::scheduled_instance(const Slot& slot) const {
+  const Instance* instance = context_.marathon.find_instance(slot.ref());
+  return instance != nullptr && instance->is_scheduled() ? instance : nullptr;
 }
 
 asio::awaitable<void> Launcher::live(Slot& slot) {
-  while (slot.wanted) {
-    const bool launched = co_await launch(slot);
-    if (!launched) {
+  co_await asio::post(context_.executor, asio::use_awaitable);  // lets follow_orders() finish
+  while (const Instance* instance = scheduled_instance(slot)) {
+    const double delay = static_cast<double>(instance->launch_after - wall_now()) / 1e9;
+    if (!context_.marathon.has_leader()) {
+      slot.note = "Marathon has no leader";
       co_await rest(slot, kOfferSeconds);
-      continue;
-    }
-    co_await until_over(slot);
-    const double age = std::chrono::duration<double>(Clock::now() - slot.task->started).count();
-    if (age >= kStableSeconds) slot.backoff.succeeded();
-    if (finish(slot) && slot.wanted) {
-      const double delay = slot.backoff.failed();
-      slot.note = "restarting in " + short_seconds(delay);
+    } else if (delay > 0) {
+      slot.note = "restarting in " + short_seconds(instance->launch_delay_seconds);
       co_await rest(slot, delay);
+    } else if (const bool launched = co_await launch(slot, *instance); !launched) {
+      co_await rest(slot, kOfferSeconds);
+    } else {
+      co_await until_over(slot);
+      finish(slot);
     }
   }
-  context_.marathon.expunge(task_id(slot.app->id, slot.uuid, slot.incarnation), wall_now());
-  context_.publish();
-  slot.live = false;
-  slot.kill = false;
+  slot.instance_id.clear();
   slot.note.clear();
-  // Scaled up again while the last task was still ending.
-  for (Running& running : apps_) {
-    if (&running.app == slot.app) ensure_slots(running);
-  }
 }
 
-std::optional<Placement> Launcher::place(const Slot& slot) {
+std::optional<Placement> Launcher::place(const Instance& instance) {
+  const App& app = instance.app();
   std::vector<NodeLoad> loads;
   for (const Node& node : context_.nodes) {
     loads.push_back({.node = node.number, .of_this_app = 0, .of_all = 0});
   }
-  for (const Running& running : apps_) {
-    for (const Slot& other : running.slots) {
+  for (const auto& [app_id, slots] : slots_) {
+    for (const Slot& other : slots) {
       if (!other.task) continue;
       NodeLoad& load = loads[other.task->at.node - 1];
       ++load.of_all;
-      if (other.app == slot.app) ++load.of_this_app;
+      if (app_id == app.id) ++load.of_this_app;
     }
   }
+  const bool has_volume = app.resident && instance.task;
   std::erase_if(loads, [&](const NodeLoad& load) {
     return outages_.contains(load.node) || context_.nodes[load.node - 1].agent_stopped ||
-           (slot.reserved_node != 0 && load.node != slot.reserved_node);
+           (has_volume && load.node != instance.task->at.node);
   });
   while (!loads.empty()) {
     const unsigned number = choose_node(loads);
     Node& node = context_.nodes[number - 1];
     std::erase_if(loads, [&](const NodeLoad& load) { return load.node == number; });
-    auto ports = take_ports(*slot.app, node.ports);
+    auto ports = take_ports(app, node.ports);
     if (!ports) continue;
     Placement at{.node = number, .host_ports = std::move(*ports), .container_host = 0};
-    if (slot.app->network == NetworkMode::host || context_.cni.attaches(*slot.app)) return at;
+    if (app.network == NetworkMode::host || context_.cni.attaches(app)) return at;
     if (const auto host = node.take_container()) {
       at.container_host = *host;
       return at;
@@ -227,26 +231,25 @@ void Launcher::detach(const App& app, const Task& task) {
   if (!wrong.empty()) context_.report(node.name() + ": " + wrong);
 }
 
-void Launcher::prepare(Slot& slot, Task made) {
+void Launcher::prepare(Slot& slot, const Instance& instance, Task made) {
   Task& task = *(slot.task = std::move(made));
-  const std::string marathon_id = task_id(slot.app->id, slot.uuid, ++slot.incarnation);
+  const std::string marathon_id = task_id(slot.app->id, instance.uuid, instance.incarnation + 1);
   task.id = first_task_id(*slot.app, marathon_id, slot.index, task.container_id);
-  if (slot.app->resident) slot.reserved_node = task.at.node;
   Node& node = node_of(task);
   // As tasks see it: their node's /run is this folder.
   task.sandbox = "/run/muster-dev/tasks/" + task.id;
-  fs::create_directories(outside(task));
   // One file per instance and not per task: what a crashed one said last is in it.
   slot.log = node.root + "/muster-dev/logs/" +
              marathon_id.substr(0, marathon_id.find(".instance-")) + "." +
              std::to_string(slot.index);
   task.environment = task_environment(*slot.app, task.at, task.id, task.sandbox, context_.path);
   task.started = Clock::now();
-  context_.marathon.launch(slot.app->id, task.id, node.agent_id, task.at, wall_now());
+  context_.marathon.launch(slot.ref(), node.agent_id, task.at, wall_now());
   for (MesosTask& one : instance_tasks(*slot.app, task.at, slot.index, task.id, node.agent_id)) {
     context_.master.add_task(std::move(one));
   }
   context_.publish();
+  fs::create_directories(outside(task));
   if (!task.resolv_conf.empty())
     task.mounts = node.mount_resolv_conf(task.sandbox, task.resolv_conf);
   if (task.at.container_host == 0) return;
@@ -260,8 +263,9 @@ void Launcher::prepare(Slot& slot, Task made) {
   if (!info.container->forwards.empty()) node.apply_host_ports();
 }
 
-asio::awaitable<bool> Launcher::launch(Slot& slot) {
-  auto at = place(slot);
+asio::awaitable<bool> Launcher::launch(Slot& slot, const Instance& instance) {
+  slot.app = {instance.definition, &instance.app()};  // a resident instance changes its version
+  auto at = place(instance);
   if (!at) {
     slot.note = "no eligible node has the requested ports available";
     co_return false;
@@ -279,7 +283,7 @@ asio::awaitable<bool> Launcher::launch(Slot& slot) {
   slot.kill = slot.unhealthy_kill = false;
   std::string failure;
   try {
-    prepare(slot, std::move(made));
+    prepare(slot, instance, std::move(made));
     Task& task = *slot.task;
     const UniqueFd log{::open(slot.log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644)};
     ::dprintf(log.get(), "--- %s\n", task.id.c_str());
@@ -301,11 +305,13 @@ asio::awaitable<bool> Launcher::launch(Slot& slot) {
     update(slot, MesosState::failed, {.message = failure});
     co_return true;
   }
-  update(slot, MesosState::starting);
+  update(slot, MesosState::starting, {.is_overtaken = context_.slow_acknowledgements});
   asio::steady_timer moment{context_.executor, kStartingToRunning};
   co_await moment.async_wait(asio::use_awaitable);
   update(slot, MesosState::running);
-  if (mesos_check(*slot.app) != nullptr) tasks_.spawn(check_health(slot, slot.task->id));
+  for (const std::size_t check : mesos_checks(*slot.app)) {
+    tasks_.spawn(check_health(slot, slot.task->id, check));
+  }
   co_return true;
 }
 
@@ -318,7 +324,7 @@ asio::awaitable<void> Launcher::until_over(Slot& slot) {
       asked = true;
       signal_session(slot.task->pid, SIGTERM);
       kill_at = Clock::now() + in_clock(slot.app->kill_grace_seconds);
-      tell_at = Clock::now() + kKillingIsTold;
+      if (context_.marathon.options().task_killing) tell_at = Clock::now() + kKillingIsTold;
     }
     slot.wake.expires_at(std::min(kill_at, tell_at));
     co_await slot.wake.async_wait(kToken);
@@ -333,22 +339,23 @@ asio::awaitable<void> Launcher::until_over(Slot& slot) {
   }
 }
 
-bool Launcher::finish(Slot& slot) {
+void Launcher::finish(Slot& slot) {
   const int status = *slot.exit_status;
   Task& task = *slot.task;
   // What the command left running in its session goes with it, as Mesos destroys a container.
   if (task.pid > 0) signal_session(task.pid, SIGKILL);
   const std::string message = exit_message(status);
-  const bool failed = !slot.kill;
   if (!is_terminal(task.state)) {
     MesosStatus last{.message = message};
     // Of a kill for Marathon's own checks Mesos does not know why.
-    if (slot.unhealthy_kill && task.healthy == false) last.healthy = false;
+    const auto failed =
+        std::ranges::find_if(task.results, [](const auto& entry) { return !entry.second; });
+    if (slot.unhealthy_kill && failed != task.results.end()) last.healthy = false;
     update(slot,
            slot.kill                                       ? MesosState::killed
            : WIFEXITED(status) && WEXITSTATUS(status) == 0 ? MesosState::finished
                                                            : MesosState::failed,
-           std::move(last));
+           std::move(last), failed == task.results.end() ? 0 : failed->first);
   }
   context_.report(label(slot) +
                   (slot.unhealthy_kill ? " killed as unhealthy: "
@@ -357,7 +364,6 @@ bool Launcher::finish(Slot& slot) {
                   message);
   release(*slot.app, task);
   slot.task.reset();
-  return failed || slot.unhealthy_kill;
 }
 
 std::string Launcher::outside(const Task& task) const {
@@ -382,7 +388,7 @@ void Launcher::release(const App& app, Task& task) {
   node.containers.erase(task.at.container_host);
 }
 
-void Launcher::update(Slot& slot, MesosState state, MesosStatus status) {
+void Launcher::update(Slot& slot, MesosState state, MesosStatus status, std::size_t check) {
   Task& task = *slot.task;
   task.state = state;
   status.state = state;
@@ -390,11 +396,18 @@ void Launcher::update(Slot& slot, MesosState state, MesosStatus status) {
   status.container_id = task.container_id;
   status.networks = mesos_networks(*slot.app, task.at, state != MesosState::starting);
   status.executor_pid = task.pid;
-  context_.marathon.update(task.id, status);
-  for (TaskUpdate& one : instance_updates(*slot.app, task.id, status)) {
+  if (const auto outage = outages_.find(task.at.node); outage == outages_.end()) {
+    MesosStatus combined = status;
+    if (status.healthy) combined.healthy = task.healthy;
+    context_.marathon.update(slot.ref(), combined, check);
+  } else if (is_terminal(state)) {
+    outage->second.emplace_back(slot.ref(), status);
+  }
+  for (TaskUpdate& one : instance_updates(*slot.app, task.id, status, check)) {
     context_.master.update_task(one.task_id, std::move(one.status));
   }
   context_.publish();
+  follow_orders();
 }
 
 int Launcher::net_of(const Task& task) {
@@ -409,11 +422,8 @@ Entry Launcher::entry_of(const Task& task) {
 }
 
 asio::awaitable<void> Launcher::rest(Slot& slot, double seconds) {
-  const TimePoint until = Clock::now() + in_clock(seconds);
-  while (slot.wanted && Clock::now() < until) {
-    slot.wake.expires_at(until);
-    co_await slot.wake.async_wait(kToken);
-  }
+  slot.wake.expires_after(in_clock(seconds));
+  co_await slot.wake.async_wait(kToken);
 }
 
 void Launcher::stop() {
@@ -432,29 +442,31 @@ std::string Launcher::label(const Slot& slot) const {
 }
 
 std::optional<bool> Launcher::healthy(const Slot& slot) const {
-  if (!is_marathon_app(*slot.app)) return slot.app->checks.empty() ? true : slot.task->healthy;
-  return context_.marathon.healthy(slot.task->id);
+  const Instance* instance = context_.marathon.find_instance(slot.ref());
+  return instance == nullptr ? slot.task->healthy : task_health(*instance);
 }
 
 std::vector<Launcher::Row> Launcher::rows() const {
   std::vector<Row> out;
-  for (const Running& running : apps_) {
-    for (const Slot& slot : running.slots) {
-      if (!slot.wanted && !slot.task) continue;
+  for (const auto& [app_id, slots] : slots_) {
+    for (const Slot& slot : slots) {
+      if (!slot.task && scheduled_instance(slot) == nullptr) continue;
       Row& row = out.emplace_back();
-      row.app = running.app.id;
+      row.app = app_id;
       row.instance = slot.index;
       row.note = slot.note;
       row.state = "waiting";
-      row.health = running.app.checks.empty() ? "-" : "unknown";
+      row.health = slot.app->checks.empty() ? "-" : "unknown";
       if (!slot.task) continue;
       row.state = std::string{to_string(slot.task->state)}.substr(5);  // without TASK_
       const std::optional<bool> good = healthy(slot);
-      if (good && !running.app.checks.empty()) row.health = *good ? "healthy" : "unhealthy";
+      if (good && !slot.app->checks.empty()) row.health = *good ? "healthy" : "unhealthy";
       row.node = slot.task->at.node;
-      row.address = reachable_at(running.app, slot.task->at);
+      row.address = reachable_at(*slot.app, slot.task->at);
       row.task_id = slot.task->id;
       row.pid = slot.task->pid;
+      const Instance* instance = context_.marathon.find_instance(slot.ref());
+      if (instance == nullptr || instance->task->inactive) row.note = "unreachable, replaced";
     }
   }
   return out;
@@ -463,13 +475,15 @@ std::vector<Launcher::Row> Launcher::rows() const {
 bool Launcher::all_running(std::string& why) const {
   unsigned wanted = 0;
   unsigned good = 0;
-  for (const Running& running : apps_) {
-    wanted += running.wanted;
-    for (const Slot& slot : running.slots) {
-      if (!slot.wanted || !slot.task || slot.task->state != MesosState::running) continue;
-      if (healthy(slot) != true) continue;
-      ++good;
-    }
+  for (const auto& [app_id, record] : context_.marathon.apps()) {
+    if (record.deleted) continue;
+    const auto is_good = [](const Instance& instance) {
+      return instance.is_wanted() && instance.is_in(MesosState::running) &&
+             task_health(instance) == true;
+    };
+    wanted += record.app().instances;
+    good += std::min(record.app().instances,
+                     static_cast<unsigned>(std::ranges::count_if(record.instances, is_good)));
   }
   why = std::to_string(good) + "/" + std::to_string(wanted) + " tasks running";
   return good == wanted;
@@ -489,12 +503,18 @@ std::optional<std::string> Launcher::kill(Slot& slot, std::optional<int> signal)
 }
 
 Launcher::Slot* Launcher::find(const std::string& task_id) {
-  for (Running& running : apps_) {
-    for (Slot& slot : running.slots) {
+  for (auto& [app_id, slots] : slots_) {
+    for (Slot& slot : slots) {
       if (slot.task && slot.task->id == task_id) return &slot;
     }
   }
   return nullptr;
+}
+
+Launcher::Slot* Launcher::find_slot(const TaskRef& ref) {
+  std::list<Slot>& slots = slots_[ref.app_id];
+  const auto found = std::ranges::find(slots, ref.instance_id, &Slot::instance_id);
+  return found == slots.end() ? nullptr : &*found;
 }
 
 std::optional<std::string> Launcher::kill(const std::string& id, std::optional<int> signal) {
@@ -502,52 +522,27 @@ std::optional<std::string> Launcher::kill(const std::string& id, std::optional<i
   return slot == nullptr ? std::nullopt : kill(*slot, signal);
 }
 
-void Launcher::kill_unhealthy(const std::string& task_id) {
-  Slot* slot = find(task_id);
-  if (slot == nullptr || slot->kill) return;
-  if (node_of(*slot->task).cut_off) return;  // the request does not reach it
-  if (outages_.contains(slot->task->at.node)) return;
-  slot->unhealthy_kill = slot->kill = true;
-  slot->wake.cancel();
-}
-
 std::optional<std::string> Launcher::kill(const std::string& app_id, unsigned instance,
                                           std::optional<int> signal) {
-  for (Running& running : apps_) {
-    if (running.app.id != app_id && running.app.id != "/" + app_id) continue;
-    for (Slot& slot : running.slots) {
-      if (slot.index == instance) return kill(slot, signal);
-    }
-  }
-  return std::nullopt;
-}
-
-Launcher::Running* Launcher::find_app(const std::string& app_id) {
-  for (Running& running : apps_) {
-    const bool named = running.app.id == app_id || running.app.id == "/" + app_id;
-    if (named && !running.removed) return &running;
-  }
-  return nullptr;
+  const auto slots = slots_.find(absolute_id(app_id));
+  if (slots == slots_.end()) return std::nullopt;
+  const auto slot = std::ranges::find(slots->second, instance, &Slot::index);
+  return slot == slots->second.end() ? std::nullopt : kill(*slot, signal);
 }
 
 bool Launcher::scale(const std::string& app_id, unsigned instances) {
-  Running* running = find_app(app_id);
-  if (running == nullptr) return false;
-  running->wanted = instances;
-  running->app.version = context_.marathon.scale(running->app.id, instances, wall_now());
-  context_.publish();
-  ensure_slots(*running);
+  const AppRecord* record = context_.marathon.find_app(absolute_id(app_id));
+  if (record == nullptr) return false;
+  if (record->app().instances == instances) return true;
+  (void)context_.marathon.scale(absolute_id(app_id), instances, {.now = wall_now(), .force = true});
+  apply_change();
   return true;
 }
 
 bool Launcher::remove(const std::string& app_id) {
-  Running* running = find_app(app_id);
-  if (running == nullptr) return false;
-  running->wanted = 0;
-  running->removed = true;
-  context_.marathon.remove(running->app.id, wall_now());
-  context_.publish();
-  ensure_slots(*running);
+  if (context_.marathon.find_app(absolute_id(app_id)) == nullptr) return false;
+  (void)context_.marathon.remove(absolute_id(app_id), {.now = wall_now(), .force = true});
+  apply_change();
   return true;
 }
 
@@ -556,9 +551,9 @@ std::optional<std::string> Launcher::log_of(const std::string& which) const {
   const std::string app = which.substr(0, hash);
   const unsigned index =
       hash == std::string::npos ? 1 : static_cast<unsigned>(std::atoi(which.c_str() + hash + 1));
-  for (const Running& running : apps_) {
-    const bool named = running.app.id == app || running.app.id == "/" + app;
-    for (const Slot& slot : running.slots) {
+  for (const auto& [app_id, slots] : slots_) {
+    const bool named = app_id == absolute_id(app);
+    for (const Slot& slot : slots) {
       const bool this_one = slot.task && slot.task->id == which;
       if ((this_one || (named && slot.index == index)) && !slot.log.empty()) {
         return slot.log;
@@ -581,22 +576,23 @@ asio::awaitable<bool> Launcher::pause(Slot& slot, double seconds, std::string ta
   co_return there();
 }
 
-asio::awaitable<void> Launcher::check_health(Slot& slot, std::string task_id) {
-  const AppHealthCheck& check = *mesos_check(*slot.app);
+asio::awaitable<void> Launcher::check_health(Slot& slot, std::string task_id, std::size_t index) {
+  const AppHealthCheck check = slot.app->checks[index];
   HealthState state{check};
   double wait = check.delay_seconds;
   for (;;) {
     const bool there = co_await pause(slot, wait, task_id);
     if (!there) co_return;
     wait = check.interval_seconds;
-    const bool passed = co_await probe(slot);
+    const bool passed = co_await probe(slot, check);
     if (!slot.task || slot.task->id != task_id || slot.kill || slot.exit_status) co_return;
     const double age = std::chrono::duration<double>(Clock::now() - slot.task->started).count();
     const HealthState::Verdict verdict = state.result(passed, age);
     if (!verdict.report) continue;
-    slot.task->healthy = verdict.healthy;
+    slot.task->results[index] = verdict.healthy;
+    slot.task->healthy = all_pass(slot.task->results, mesos_checks(*slot.app).size());
     update(slot, MesosState::running,
-           {.reason = StatusReason::health_check_updated, .healthy = verdict.healthy});
+           {.reason = StatusReason::health_check_updated, .healthy = verdict.healthy}, index);
     if (verdict.kill) {
       slot.unhealthy_kill = slot.kill = true;
       slot.wake.cancel();
@@ -605,11 +601,10 @@ asio::awaitable<void> Launcher::check_health(Slot& slot, std::string task_id) {
   }
 }
 
-asio::awaitable<bool> Launcher::probe(Slot& slot) {
-  const AppHealthCheck& check = *mesos_check(*slot.app);
+asio::awaitable<bool> Launcher::probe(Slot& slot, AppHealthCheck check) {
   if (check.kind == HealthKind::command) {
     if (slot.app->stand_in) co_return true;  // the command is the image's, as the app's own was
-    const bool passed = co_await probe_command(slot);
+    const bool passed = co_await probe_command(slot, check);
     co_return passed;
   }
   const std::uint16_t port = checked_port(*slot.app, check, slot.task->at).value_or(0);
@@ -626,8 +621,7 @@ asio::awaitable<bool> Launcher::probe(Slot& slot) {
   co_return passed;
 }
 
-asio::awaitable<bool> Launcher::probe_command(Slot& slot) {
-  const AppHealthCheck& check = *mesos_check(*slot.app);
+asio::awaitable<bool> Launcher::probe_command(Slot& slot, AppHealthCheck check) {
   std::optional<int> ended;
   asio::steady_timer limit{context_.executor};
   int pid = 0;
@@ -657,68 +651,41 @@ asio::awaitable<bool> Launcher::probe_command(Slot& slot) {
 
 // ---- unreachable agents ------------------------------------------------------------------------
 
-// Marathon's unreachable strategy: it replaces the tasks of an unreachable agent, and kills the
-// surplus instances when that agent returns.
-
-void Launcher::agent_unreachable(unsigned node) {
-  if (!outages_.try_emplace(node, ++outage_count_).second) return;
-  for (Running& running : apps_) {
-    for (Slot& slot : running.slots) {
-      if (!slot.task || slot.task->at.node != node) continue;
-      context_.marathon.update(slot.task->id,
-                               {.state = MesosState::unreachable, .time = wall_now()});
-      if (!running.app.replaces_unreachable) continue;
-      tasks_.spawn(replace_unreachable(running, slot, slot.task->id, outage_count_));
+std::vector<Launcher::Slot*> Launcher::tasks_on(unsigned node) {
+  std::vector<Slot*> found;
+  for (auto& [app_id, slots] : slots_) {
+    for (Slot& slot : slots) {
+      if (slot.task && slot.task->at.node == node) found.push_back(&slot);
     }
   }
+  return found;
 }
 
-boost::asio::awaitable<void> Launcher::replace_unreachable(Running& running, Slot& slot,
-                                                           std::string task_id,
-                                                           std::uint64_t outage) {
-  const auto still_unreachable = [&] {
-    if (!slot.task || slot.task->id != task_id) return false;
-    const auto current = outages_.find(slot.task->at.node);
-    return current != outages_.end() && current->second == outage;
-  };
-  const TimePoint since = Clock::now();
-  boost::asio::steady_timer timer{context_.executor};
-  timer.expires_at(since + in_clock(running.app.inactive_after_seconds));
-  co_await timer.async_wait(boost::asio::use_awaitable);
-  if (!still_unreachable() || !slot.wanted) co_return;
-  context_.report(label(slot) + " is unreachable; starting a replacement");
-  slot.replaced = true;
-  slot.wanted = false;
-  slot.note = "unreachable, replaced";
-  ensure_slots(running);
-
-  timer.expires_at(since + in_clock(running.app.expunge_after_seconds));
-  co_await timer.async_wait(boost::asio::use_awaitable);
-  if (!still_unreachable()) co_return;
-  slot.expunged = true;
-  context_.marathon.expunge(task_id, wall_now());
-  context_.publish();
+void Launcher::agent_unreachable(unsigned node) {
+  if (!outages_.try_emplace(node).second) return;
+  for (const Slot* slot : tasks_on(node)) {
+    context_.marathon.update(slot->ref(), {.state = MesosState::unreachable,
+                                           .time = wall_now(),
+                                           .message = "health check timed out"});
+  }
+  follow_orders();
 }
 
 void Launcher::agent_returned(unsigned node) {
-  if (outages_.erase(node) == 0) return;
-  for (Running& running : apps_) {
-    for (Slot& slot : running.slots) {
-      if (!slot.task || slot.task->at.node != node) continue;
-      context_.marathon.update(slot.task->id, {.state = slot.task->state, .time = wall_now()});
-      if (!slot.replaced) continue;
-      slot.note.clear();
-      // Marathon kills a task that it has expunged. Otherwise killSelection picks the instance to
-      // kill: a restored slot precedes its replacement, which ensure_slots() then finds surplus.
-      if (slot.expunged || running.app.kills_oldest_first) {
-        slot.kill = true;
-        slot.wake.cancel();
-      } else {
-        slot.replaced = false;
-      }
-    }
-    ensure_slots(running);
+  auto outage = outages_.extract(node);
+  if (!outage) return;
+  for (auto& [task, status] : outage.mapped()) {
+    status.time = wall_now();
+    context_.marathon.update(task, status);
   }
+  for (const Slot* slot : tasks_on(node)) {
+    const Task& task = *slot->task;
+    context_.marathon.update(slot->ref(), {.state = task.state,
+                                           .time = wall_now(),
+                                           .healthy = task.healthy,
+                                           .networks = mesos_networks(*slot->app, task.at, true)});
+  }
+  follow_orders();
 }
 
 }  // namespace muster::dev

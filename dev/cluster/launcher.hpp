@@ -27,8 +27,8 @@
 
 namespace muster::dev {
 
-/// Does the work of Marathon's and of the agents' executors: keeps as many processes of each app
-/// running as it asks for, and tells the master and Marathon about each as Mesos would.
+/// Does the work of the Mesos agents' executors: starts and stops processes as Marathon orders, and
+/// reports their status to the master and to Marathon.
 /// On the executor's thread only. stop(), then join(), then destroy.
 class Launcher {
  public:
@@ -44,6 +44,7 @@ class Launcher {
     std::function<void(std::string)> report;  // a line for the person at the terminal
     std::string path;                         // PATH of tasks
     std::uint64_t seed;
+    bool slow_acknowledgements;  // see ClusterOptions
   };
 
   /// One line of `muster-dev ps`.
@@ -61,6 +62,8 @@ class Launcher {
 
   explicit Launcher(Context context);
   void start(std::vector<App> apps);
+  /// Carries out Marathon's new orders to launch and to kill.
+  void follow_orders();
   std::vector<Row> rows() const;
   /// Every instance runs, and is healthy where somebody checks. `why` says what is missing.
   bool all_running(std::string& why) const;
@@ -71,12 +74,10 @@ class Launcher {
   std::optional<std::string> kill(const std::string& task_id, std::optional<int> signal);
   std::optional<std::string> kill(const std::string& app_id, unsigned instance,
                                   std::optional<int> signal);
-  /// Marathon's own checks found it ill too often.
-  void kill_unhealthy(const std::string& task_id);
   /// Mesos lost the agent on this node. Its tasks keep running, and no new task is placed there.
   void agent_unreachable(unsigned node);
   void agent_returned(unsigned node);
-  /// False if there is no such app.
+  /// Cancels the app's deployment, if it has one. Returns false if there is no such app.
   bool scale(const std::string& app_id, unsigned instances);
   /// The same, and then the app is no more.
   bool remove(const std::string& app_id);
@@ -98,62 +99,58 @@ class Launcher {
     UniqueFd mounts;          // its own mount namespace, if it has a resolv_conf
     int pid = 0;
     MesosState state = MesosState::staging;
-    std::optional<bool> healthy;  // by Mesos' own check
+    std::map<std::size_t, bool> results;  // of the Mesos health checks, by index in App::checks
+    std::optional<bool> healthy;          // by all of these checks
     TimePoint started;
   };
+  /// Runs the successive tasks of one instance, and gives the instance its number in `ps`.
   struct Slot {
-    Slot(const App& of, unsigned number, const boost::asio::any_io_executor& executor)
-        : app{&of}, index{number}, wake{executor}, backoff{of} {}
-    const App* app;
+    Slot(unsigned number, const boost::asio::any_io_executor& executor)
+        : index{number}, wake{executor} {}
+    TaskRef ref() const { return {app->id, instance_id, task ? task->id : std::string{}}; }
+
     unsigned index;
-    std::string uuid;
-    unsigned incarnation = 0;
-    bool wanted = true;
-    bool live = false;  // its coroutine runs
+    std::string instance_id;         // empty while the slot is free
+    std::shared_ptr<const App> app;  // the instance's own version
     bool kill = false;
     bool unhealthy_kill = false;
-    bool replaced = false;       // its task is unreachable, and another slot has taken its place
-    bool expunged = false;       // Marathon has forgotten its task
-    unsigned reserved_node = 0;  // the node with its persistent volume; 0 if it has none
     std::optional<int> exit_status;
     std::optional<Task> task;
     std::string log;  // path of what its tasks print
     std::string note;
     boost::asio::steady_timer wake;
-    Backoff backoff;
-  };
-  struct Running {
-    App app;
-    unsigned wanted = 0;
-    std::list<Slot> slots;  // kept when scaled away: coroutines refer to them
-    bool removed = false;
   };
 
-  void ensure_slots(Running& running);
+  /// Gives the instance the app's first free slot.
+  void occupy_slot(const Instance& instance);
+  /// Returns null if the slot's instance needs no launch.
+  const Instance* scheduled_instance(const Slot& slot) const;
   boost::asio::awaitable<void> live(Slot& slot);
-  boost::asio::awaitable<bool> launch(Slot& slot);
+  boost::asio::awaitable<bool> launch(Slot& slot, const Instance& instance);
   boost::asio::awaitable<void> until_over(Slot& slot);
-  boost::asio::awaitable<void> replace_unreachable(Running& running, Slot& slot,
-                                                   std::string task_id, std::uint64_t outage);
-  boost::asio::awaitable<void> check_health(Slot& slot, std::string task_id);
-  boost::asio::awaitable<bool> probe(Slot& slot);
-  boost::asio::awaitable<bool> probe_command(Slot& slot);
+  boost::asio::awaitable<void> check_health(Slot& slot, std::string task_id, std::size_t index);
+  boost::asio::awaitable<bool> probe(Slot& slot, AppHealthCheck check);
+  boost::asio::awaitable<bool> probe_command(Slot& slot, AppHealthCheck check);
   boost::asio::awaitable<bool> pause(Slot& slot, double seconds, std::string task_id);
   boost::asio::awaitable<void> rest(Slot& slot, double seconds);
-  std::optional<Placement> place(const Slot& slot);
+  std::optional<Placement> place(const Instance& instance);
   /// Has muster-cni give a task its address, if its app's network is muster's. What is wrong;
   /// empty: nothing.
   std::string attach(const App& app, Task& task);
   void detach(const App& app, const Task& task);
   static Cni::Container container_of(const App& app, const Task& task);
-  void prepare(Slot& slot, Task made);
+  void prepare(Slot& slot, const Instance& instance, Task made);
   void release(const App& app, Task& task);
-  /// Ends in the master's terms; true if it counts as a failure.
-  bool finish(Slot& slot);
-  void update(Slot& slot, MesosState state, MesosStatus status = {});
+  /// Releases the resources of a task that has exited, and reports its end.
+  void finish(Slot& slot);
+  /// `status.healthy` is the result of App::checks[check].
+  void update(Slot& slot, MesosState state, MesosStatus status = {}, std::size_t check = 0);
   std::optional<std::string> kill(Slot& slot, std::optional<int> signal);
   Slot* find(const std::string& task_id);
-  Running* find_app(const std::string& app_id);
+  Slot* find_slot(const TaskRef& ref);
+  std::vector<Slot*> tasks_on(unsigned node);
+  /// Publishes a command's change, which takes effect before the command returns.
+  void apply_change();
   std::optional<bool> healthy(const Slot& slot) const;
   Node& node_of(const Task& task) { return context_.nodes[task.at.node - 1]; }
   std::string outside(const Task& task) const;  // its sandbox, as this process sees it
@@ -163,9 +160,10 @@ class Launcher {
 
   Context context_;
   Rng rng_;
-  std::list<Running> apps_;
-  std::map<unsigned, std::uint64_t> outages_;  // for each unreachable node, a serial number
-  std::uint64_t outage_count_ = 0;
+  /// By app ID. Slots are reused but never erased, because coroutines refer to them.
+  std::map<std::string, std::list<Slot>> slots_;
+  /// For each node whose agent is unreachable, the ends of tasks that it reports when it returns.
+  std::map<unsigned, std::vector<std::pair<TaskRef, MesosStatus>>> outages_;
   TaskGroup tasks_;
 };
 

@@ -7,21 +7,34 @@
 
 namespace muster::dev {
 
+/// The time until the standby is elected and the former leader has restarted.
+inline constexpr double kElectionSeconds = 0.5;
+
 struct MarathonIdentity {
   std::string framework_id;
   std::string leader;       // "host:port"
   std::string credentials;  // "user:password" for Basic authentication; empty disables it
+  bool stand_ins = false;   // stand-in servers replace the commands of deployed apps
 };
 
-/// Returns the leader's response, independent of the transport. Only GET is supported, because apps
-/// are changed through muster-dev's commands.
-ApiResponse marathon_response(const ApiRequest& request, const Marathon& marathon,
-                              const MarathonIdentity& identity);
+/// Returns the leader's response, independent of the transport, and applies the request's change.
+ApiResponse marathon_response(const ApiRequest& request, Marathon& marathon,
+                              const MarathonIdentity& identity, WallTime now);
 
 /// Returns the response of the standby at address `self`. It proxies requests to the leader, but
 /// redirects the event stream.
-ApiResponse standby_response(const ApiRequest& request, const Marathon& marathon,
-                             const MarathonIdentity& identity, const std::string& self);
+ApiResponse standby_response(const ApiRequest& request, Marathon& marathon,
+                             const MarathonIdentity& identity, const std::string& self,
+                             WallTime now);
+/// Returns how long a successful DELETE /v2/leader leaves Marathon without a leader, or nothing if
+/// the request's `seconds` is invalid.
+std::optional<double> election_seconds(const std::string& target);
+
+ApiResponse json_response(int status, std::string body);
+ApiResponse message_response(int status, std::string_view text);
+ApiResponse not_found_response(const std::string& id, bool is_pod);
+/// Returns the decoded value of a query parameter, or an empty string.
+std::string query_value(const std::string& target, std::string_view name);
 /// Returns the 401 response for missing or wrong credentials.
 ApiResponse unauthorized(const ApiRequest& request);
 

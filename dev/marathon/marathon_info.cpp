@@ -1,3 +1,4 @@
+#include <cmath>
 #include <string_view>
 
 #include "dev/cluster/network_plan.hpp"
@@ -12,7 +13,7 @@ namespace {
 constexpr std::string_view kConfiguration =
     R"("checkpoint":true,"decline_offer_duration":120000,"default_network_name":"dcos",)"
     R"("env_vars_prefix":null,"executor":"//cmd","failover_timeout":604800,)"
-    R"("features":["vips","task_killing"],"framework_name":"marathon","ha":true,)"
+    R"("framework_name":"marathon","ha":true,)"
     R"("launch_token":100,"launch_token_refresh_interval":30000,)"
     R"("leader_proxy_connection_timeout_ms":5000,"leader_proxy_read_timeout_ms":10000,)"
     R"("local_port_max":20000,"local_port_min":10000,"max_instances_per_offer":100,)"
@@ -20,7 +21,7 @@ constexpr std::string_view kConfiguration =
     R"("mesos_heartbeat_interval":15000,"mesos_role":"*","mesos_user":"root",)"
     R"("min_revive_offers_interval":5000,"offer_matching_timeout":3000,)"
     R"("on_elected_prepare_timeout":180000,"reconciliation_initial_delay":15000,)"
-    R"("reconciliation_interval":600000,"revive_offers_for_new_apps":true,)"
+    R"("revive_offers_for_new_apps":true,)"
     R"("revive_offers_repetitions":3,"scale_apps_initial_delay":15000,)"
     R"("scale_apps_interval":300000,"store_cache":true,"task_launch_confirm_timeout":300000,)"
     R"("task_launch_timeout":300000,"task_lost_expunge_initial_delay":300000,)"
@@ -34,8 +35,14 @@ constexpr std::string_view kZookeeper =
 
 }  // namespace
 
-std::string marathon_info(const std::string& framework_id, const std::string& leader) {
+std::string marathon_info(const std::string& framework_id, const std::string& leader,
+                          const MarathonOptions& options) {
   const std::string master = master_address() + ":" + std::to_string(kMasterPort);
+  const std::string settings =
+      std::string{options.task_killing ? R"("features":["vips","task_killing"],)"
+                                       : R"("features":["vips"],)"} +
+      R"("reconciliation_interval":)" +
+      std::to_string(std::llround(options.reconciliation_seconds * 1000)) + ",";
   JsonWriter out;
   out.begin_object().text("name", "marathon").text("version", kMarathonVersion);
   out.text("buildref", "unknown").boolean("elected", true).text("leader", leader);
@@ -43,7 +50,7 @@ std::string marathon_info(const std::string& framework_id, const std::string& le
   out.raw("marathon_config", R"({"access_control_allow_origin":null,"hostname":")" +
                                  master_address() + R"(","master":")" + master +
                                  R"(","mesos_leader_ui_url":"http://)" + master + R"(/",)" +
-                                 std::string{kConfiguration} + "}");
+                                 settings + std::string{kConfiguration} + "}");
   out.raw("zookeeper_config", kZookeeper);
   out.begin_object("http_config").integer("http_port", kMarathonPort);
   return std::move(out.integer("https_port", 8443).end_object().end_object()).str();

@@ -122,18 +122,9 @@ void readiness_definition(JsonWriter& out, const App& app) {
   out.end_array().boolean("preserveLastResponse", false).end_object().end_array();
 }
 
-void readiness_results(JsonWriter& out, const Marathon::AppRecord& record) {
-  out.begin_array("readinessCheckResults");
-  for (const auto& [id, instance] : record.instances) {
-    if (!has_readiness_check(record, instance) || !instance.ready) continue;
-    out.begin_object().text("name", record.app.readiness_check->name);
-    out.text("taskId", instance.task_id).boolean("ready", *instance.ready).end_object();
-  }
-  out.end_array();
-}
-
 /// Writes the app definition, with Marathon's defaults for the fields that muster-dev ignores.
-void definition(JsonWriter& out, const App& app, const std::string& configured) {
+void definition(JsonWriter& out, const AppVersion& version) {
+  const App& app = version.app;
   out.text("id", app.id);
   if (!app.args.empty()) {
     out.begin_array("args");
@@ -178,7 +169,8 @@ void definition(JsonWriter& out, const App& app, const std::string& configured) 
   marathon_number(out, "minimumHealthCapacity", app.minimum_health_capacity);
   out.end_object();
   out.text("version", app.version).begin_object("versionInfo");
-  out.text("lastScalingAt", app.version).text("lastConfigChangeAt", configured).end_object();
+  out.text("lastScalingAt", version.scaled);
+  out.text("lastConfigChangeAt", version.configured).end_object();
   out.text("killSelection", app.kills_oldest_first ? "OLDEST_FIRST" : "YOUNGEST_FIRST");
   unreachable_strategy(out, app);
   out.text("role", app.role);
@@ -197,37 +189,38 @@ void check_result(JsonWriter& out, const std::string& instance, const CheckResul
   out.end_object();
 }
 
-void app_task(JsonWriter& out, const App& app, const Marathon::Instance& instance,
-              bool service_ports) {
-  const bool active = !is_terminal(instance.state);
-  out.begin_object().text("appId", app.id).begin_array("healthCheckResults");
-  for (const auto& [check, result] : instance.results)
-    check_result(out, instance_id(instance.task_id), result);
-  out.end_array().text("host", node_address(instance.at.node)).text("id", instance.task_id);
-  ip_addresses(out, instance.addresses);
+void app_task(JsonWriter& out, const Instance& instance, bool service_ports) {
+  if (!instance.task) return;  // not launched yet
+  const InstanceTask& task = *instance.task;
+  const bool active = instance.has_live_task();
+  out.begin_object().text("appId", instance.app().id).begin_array("healthCheckResults");
+  for (const CheckResult& result : instance.earlier_results) check_result(out, instance.id, result);
+  for (const auto& [check, result] : instance.results) check_result(out, instance.id, result);
+  out.end_array().text("host", node_address(task.at.node)).text("id", task.id);
+  ip_addresses(out, task.addresses);
   out.begin_array("ports");
-  if (active) host_ports(out, instance.at);
+  if (active) host_ports(out, task.at);
   out.end_array().begin_array("servicePorts");
   if (service_ports) {
-    for (const AppPort& port : app.ports) out.raw(std::to_string(port.service_port));
+    for (const AppPort& port : instance.app().ports) out.raw(std::to_string(port.service_port));
   }
-  out.end_array().text("slaveId", instance.agent_id).text("state", to_string(instance.state));
+  out.end_array().text("slaveId", task.agent_id).text("state", to_string(task.state));
   if (active) {
-    out.text("stagedAt", marathon_time(instance.staged));
-    if (instance.running) out.text("startedAt", marathon_time(*instance.running));
-    out.text("version", instance.version);
+    out.text("stagedAt", marathon_time(task.staged));
+    if (task.running) out.text("startedAt", marathon_time(*task.running));
+    out.text("version", instance.version());
   }
   out.begin_array("localVolumes").end_array().end_object();
 }
 
-void task_counts(JsonWriter& out, const Marathon::AppRecord& record) {
+void task_counts(JsonWriter& out, const AppRecord& record) {
   unsigned staged = 0;
   unsigned running = 0;
   unsigned healthy = 0;
   unsigned unhealthy = 0;
-  for (const auto& [id, instance] : record.instances) {
-    if (instance.state == MesosState::staging || instance.state == MesosState::starting) ++staged;
-    if (instance.state == MesosState::running) ++running;
+  for (const Instance& instance : record.instances) {
+    if (instance.is_in(MesosState::staging) || instance.is_in(MesosState::starting)) ++staged;
+    if (instance.is_in(MesosState::running)) ++running;
     if (instance.results.empty()) continue;  // neither healthy nor unhealthy
     const bool all_pass = std::ranges::all_of(
         instance.results, [](const auto& entry) { return entry.second.alive(); });
@@ -237,10 +230,10 @@ void task_counts(JsonWriter& out, const Marathon::AppRecord& record) {
   out.integer("tasksHealthy", healthy).integer("tasksUnhealthy", unhealthy);
 }
 
-void app_info(JsonWriter& out, const Marathon::AppRecord& record, bool with_tasks,
+void app_info(JsonWriter& out, const AppRecord& record, const AppVersion& version, bool with_tasks,
               bool with_readiness) {
   out.begin_object();
-  definition(out, record.app, record.configured);
+  definition(out, version);
   task_counts(out, record);
   out.begin_array("deployments");
   if (record.deployment) out.begin_object().text("id", record.deployment->id).end_object();
@@ -248,7 +241,7 @@ void app_info(JsonWriter& out, const Marathon::AppRecord& record, bool with_task
   if (with_readiness) readiness_results(out, record);
   if (with_tasks) {
     out.begin_array("tasks");
-    for (const auto& [id, instance] : record.instances) app_task(out, record.app, instance, false);
+    for (const Instance& instance : record.instances) app_task(out, instance, false);
     out.end_array();
   }
   out.end_object();
@@ -259,25 +252,36 @@ void app_info(JsonWriter& out, const Marathon::AppRecord& record, bool with_task
 std::string marathon_apps(const Marathon& marathon, bool with_tasks, bool with_readiness) {
   JsonWriter out;
   out.begin_object().begin_array("apps");
-  for (const auto& [id, record] : marathon.apps())
-    app_info(out, record, with_tasks, with_readiness);
+  for (const auto& [id, record] : marathon.apps()) {
+    if (record.is_listed()) app_info(out, record, *record.stored, with_tasks, with_readiness);
+  }
   return std::move(out.end_array().end_object()).str();
 }
 
-std::string marathon_app(const Marathon::AppRecord& record, bool with_readiness) {
+std::string marathon_app(const AppRecord& record, bool with_readiness) {
   JsonWriter out;
-  app_info(out, record, true, with_readiness);
+  app_info(out, record, *record.stored, true, with_readiness);
   return "{\"app\":" + out.str() + "}";
+}
+
+std::string marathon_created_app(const AppRecord& record) {
+  JsonWriter out;
+  app_info(out, record, *record.target, false, false);
+  return std::move(out).str();
+}
+
+std::string marathon_definition(const AppVersion& version) {
+  JsonWriter out;
+  definition(out.begin_object(), version);
+  return std::move(out.end_object()).str();
 }
 
 std::string marathon_tasks(const Marathon& marathon, const std::string& app_id) {
   JsonWriter out;
   out.begin_object().begin_array("tasks");
   for (const auto& [id, record] : marathon.apps()) {
-    if (!app_id.empty() && id != app_id) continue;
-    for (const auto& [instance_id, instance] : record.instances) {
-      app_task(out, record.app, instance, true);
-    }
+    if (!record.is_listed() || (!app_id.empty() && id != app_id)) continue;
+    for (const Instance& instance : record.instances) app_task(out, instance, true);
   }
   return std::move(out.end_array().end_object()).str();
 }

@@ -24,7 +24,7 @@ using asio::ip::tcp;
 namespace {
 
 constexpr double kMarathonHeartbeat = 10;  // Jetty's EventSourceServlet
-constexpr auto kCheckPollInterval = std::chrono::milliseconds{50};
+constexpr auto kPollInterval = std::chrono::milliseconds{50};
 
 std::string marathon_endpoint(const std::string& address) {
   return address + ":" + std::to_string(kMarathonPort);
@@ -56,15 +56,13 @@ std::optional<std::string> failure_cause(const Result<unsigned>& response, Probe
          response.error().message();
 }
 
-// The time until the standby is elected and the former leader has restarted.
-constexpr double kElectionSeconds = 0.5;
-
 }  // namespace
 
 MarathonServer::MarathonServer(Context context)
     : context_{std::move(context)}, faults_{acts()}, tasks_{context_.executor} {
   identity_.framework_id = context_.framework_id;
   identity_.credentials = context_.credentials;
+  identity_.stand_ins = context_.stand_ins;
   identity_.leader = marathon_endpoint(context_.addresses[leader_]);
   for (std::size_t process = 0; process < http_.size(); ++process) {
     HttpServer::Options options;
@@ -84,7 +82,7 @@ MarathonServer::MarathonServer(Context context)
 void MarathonServer::start() {
   listen();
   tasks_.spawn(every(
-      kCheckPollInterval, [this] { start_due_checks(); }, FirstRun::immediately));
+      kPollInterval, [this] { poll(); }, FirstRun::immediately));
 }
 
 void MarathonServer::listen() {
@@ -97,6 +95,11 @@ void MarathonServer::listen() {
 
 void MarathonServer::publish() {
   http_[leader_]->publish(context_.marathon.take_events());
+}
+
+void MarathonServer::flush() {
+  publish();
+  context_.follow_orders();
 }
 
 ApiResponse MarathonServer::respond(std::size_t process, const ApiRequest& request) {
@@ -113,33 +116,42 @@ ApiResponse MarathonServer::respond(std::size_t process, const ApiRequest& reque
       break;
   }
   ApiResponse response = normal_response(process, request);
+  if (!context_.marathon.has_leader()) {  // the request was DELETE /v2/leader
+    mode_ = Mode::leaderless;
+    tasks_.spawn(hand_over(election_seconds(request.target).value_or(kElectionSeconds)));
+  }
+  flush();
   faults_.spoil(request, response);
   return response;
 }
 
 ApiResponse MarathonServer::normal_response(std::size_t process, const ApiRequest& request) {
-  if (process == leader_) return marathon_response(request, context_.marathon, identity_);
+  if (process == leader_) {
+    return marathon_response(request, context_.marathon, identity_, wall_now());
+  }
   return standby_response(request, context_.marathon, identity_,
-                          marathon_endpoint(context_.addresses[process]));
+                          marathon_endpoint(context_.addresses[process]), wall_now());
 }
 
-void MarathonServer::start_due_checks() {
+void MarathonServer::poll() {
+  context_.marathon.advance(wall_now());
+  flush();
   if (!runs_checks()) return;
-  for (Marathon::Job& job : context_.marathon.due_checks(wall_now())) {
+  for (CheckJob& job : context_.marathon.due_checks(wall_now())) {
     tasks_.spawn(check(std::move(job)));
   }
-  for (Marathon::Job& job : context_.marathon.due_readiness_checks(wall_now())) {
+  for (CheckJob& job : context_.marathon.due_readiness_checks(wall_now())) {
     tasks_.spawn(check_readiness(std::move(job)));
   }
 }
 
-asio::awaitable<void> MarathonServer::check(Marathon::Job job) {
-  const Marathon::AppRecord& record = context_.marathon.apps().at(job.app_id);
-  const auto instance = record.instances.find(instance_id(job.task_id));
-  if (instance == record.instances.end()) co_return;  // the instance was removed meanwhile
-  const AppHealthCheck check = record.app.checks[job.check];
-  const bool tls = check.tls && !record.app.stand_in;
-  const CheckTarget target = outer_target(record.app, check, instance->second.at);
+asio::awaitable<void> MarathonServer::check(CheckJob job) {
+  const Instance* instance = context_.marathon.find_instance(job.task);
+  if (instance == nullptr || instance->task->id != job.task.task_id) co_return;  // ended meanwhile
+  const App& app = instance->app();
+  const AppHealthCheck check = app.checks[job.check];
+  const bool tls = check.tls && !app.stand_in;
+  const CheckTarget target = outer_target(app, check, instance->task->at);
   const tcp::endpoint to{asio::ip::make_address(target.address), target.port};
   const Probe kind = check.kind == HealthKind::tcp ? Probe::connect
                      : tls                         ? Probe::https
@@ -155,21 +167,18 @@ asio::awaitable<void> MarathonServer::check(Marathon::Job job) {
       co_await probe(socket, to, kind, check.path, check.timeout_seconds);
   if (term != term_ || !runs_checks()) co_return;
   const auto failure = failure_cause(response, kind, to, check.timeout_seconds);
-  const bool kill = context_.marathon.record_result(job, failure, wall_now());
-  publish();
-  if (kill) context_.kill(job.task_id);
+  context_.marathon.record_result(job, failure, wall_now());
+  flush();
 }
 
-asio::awaitable<void> MarathonServer::check_readiness(Marathon::Job job) {
-  const auto record = context_.marathon.apps().find(job.app_id);
-  if (record == context_.marathon.apps().end()) co_return;
-  const auto instance = record->second.instances.find(instance_id(job.task_id));
-  if (instance == record->second.instances.end()) co_return;
-  const App& app = record->second.app;
+asio::awaitable<void> MarathonServer::check_readiness(CheckJob job) {
+  const Instance* instance = context_.marathon.find_instance(job.task);
+  if (instance == nullptr || instance->task->id != job.task.task_id) co_return;  // ended meanwhile
+  const App& app = instance->app();
   const AppReadinessCheck check = *app.readiness_check;
   AppHealthCheck port_selector;
   port_selector.port_index = check.port_index;
-  const CheckTarget target = outer_target(app, port_selector, instance->second.at);
+  const CheckTarget target = outer_target(app, port_selector, instance->task->at);
   const tcp::endpoint to{asio::ip::make_address(target.address), target.port};
   const Probe kind = check.tls && !app.stand_in ? Probe::https : Probe::http;
   int socket = -1;
@@ -183,7 +192,7 @@ asio::awaitable<void> MarathonServer::check_readiness(Marathon::Job job) {
       co_await probe(socket, to, kind, check.path, check.timeout_seconds);
   if (term != term_ || !runs_checks()) co_return;
   context_.marathon.readiness_result(job, status ? *status : 0, wall_now());
-  publish();
+  flush();
 }
 
 // ---- faults ------------------------------------------------------------------------------------
@@ -194,15 +203,27 @@ void MarathonServer::reset_leader(Mode mode) {
   ++term_;
   mode_ = mode;
   for (const auto& http : http_) http->freeze(false);
-  context_.marathon.discard_results(wall_now());
+  if (runs_checks()) {
+    context_.marathon.elect(wall_now());
+  } else {
+    context_.marathon.discard_results(wall_now());
+  }
 }
 
-void MarathonServer::fail_over() {
+asio::awaitable<void> MarathonServer::hand_over(double seconds) {
+  const std::uint64_t term = ++term_;
+  asio::steady_timer wait{context_.executor, kPollInterval};  // lets the response leave
+  co_await wait.async_wait(asio::use_awaitable);
+  if (term == term_) fail_over(seconds);
+}
+
+void MarathonServer::fail_over(double seconds) {
   reset_leader(Mode::leaderless);
+  context_.marathon.abdicate(wall_now());
   http_[leader_]->close();
   listening_[leader_] = false;
   leader_ = 1 - leader_;
-  tasks_.spawn(recover_after(kElectionSeconds, term_));
+  tasks_.spawn(recover_after(seconds, term_));
 }
 
 void MarathonServer::stop_for(double seconds) {
@@ -214,6 +235,7 @@ void MarathonServer::stop_for(double seconds) {
 
 void MarathonServer::refuse(const std::string& how) {
   if (how == "silent") {  // a hung process keeps its state
+    if (!runs_checks()) context_.marathon.elect(wall_now());
     ++term_;
     mode_ = Mode::silent;
     listen();
@@ -226,6 +248,7 @@ void MarathonServer::refuse(const std::string& how) {
 }
 
 void MarathonServer::recover() {
+  // A process that only hung has kept its state.
   if (mode_ != Mode::silent) reset_leader(Mode::normal);
   mode_ = Mode::normal;
   for (const auto& http : http_) http->freeze(false);

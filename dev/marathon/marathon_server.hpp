@@ -29,8 +29,9 @@ class MarathonServer {
     int net;                               // the descriptor of its network namespace
     std::array<std::string, 2> addresses;  // the first one is the initial leader
     std::string framework_id;
-    std::string credentials;  // "user:password"; empty disables authentication
-    std::function<void(const std::string& task_id)> kill;
+    std::string credentials;              // "user:password"; empty disables authentication
+    bool stand_ins;                       // stand-in servers replace the commands of deployed apps
+    std::function<void()> follow_orders;  // called when Marathon may have new orders
   };
 
   explicit MarathonServer(Context context);
@@ -39,8 +40,8 @@ class MarathonServer {
   void publish();
 
   // Fault injection.
-  /// Makes the standby the leader after a short election.
-  void fail_over();
+  /// Makes the standby the leader after `seconds`, in which nothing is scheduled.
+  void fail_over(double seconds = kElectionSeconds);
   /// Makes both processes refuse connections for `seconds`.
   void stop_for(double seconds);
   /// Responds to every request with "503" or "401", or not at all ("silent"), until recover().
@@ -60,9 +61,12 @@ class MarathonServer {
   void reset_leader(Mode mode);
   boost::asio::awaitable<void> recover_after(double seconds, std::uint64_t term);
   bool runs_checks() const noexcept { return mode_ == Mode::normal || mode_ == Mode::unauthorized; }
-  void start_due_checks();
-  boost::asio::awaitable<void> check(Marathon::Job job);
-  boost::asio::awaitable<void> check_readiness(Marathon::Job job);
+  /// Sends Marathon's events, and passes on its orders.
+  void flush();
+  void poll();
+  boost::asio::awaitable<void> hand_over(double seconds);
+  boost::asio::awaitable<void> check(CheckJob job);
+  boost::asio::awaitable<void> check_readiness(CheckJob job);
 
   Context context_;
   MarathonIdentity identity_;

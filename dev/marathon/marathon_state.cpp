@@ -1,12 +1,13 @@
 #include "dev/marathon/marathon_state.hpp"
 
 #include <algorithm>
-#include <cstdio>
-#include <ctime>
 #include <set>
 #include <utility>
 
+#include "base/assert.hpp"
+#include "dev/marathon/marathon_instances.hpp"
 #include "dev/marathon/marathon_json.hpp"
+#include "dev/marathon/marathon_scheduler.hpp"
 #include "dev/mesos/master_state.hpp"
 
 namespace muster::dev {
@@ -15,374 +16,397 @@ namespace {
 // Marathon's defaults of --local_port_min and --local_port_max.
 constexpr std::uint16_t kFirstServicePort = 10000;
 constexpr std::uint16_t kLastServicePort = 20000;
+// The defaults of --reconciliation_initial_delay and --scale_apps_initial_delay.
+constexpr double kInitialDelaySeconds = 15;
+constexpr double kScaleCheckSeconds = 300;  // the default of --scale_apps_interval
+constexpr WallTime kMillisecond = 1'000'000;
 
-std::string_view condition_of(MesosState state) noexcept {
-  switch (state) {
-    case MesosState::staging:
-      return "Staging";
-    case MesosState::starting:
-      return "Starting";
-    case MesosState::running:
-      return "Running";
-    case MesosState::killing:
-      return "Killing";
-    case MesosState::finished:
-      return "Finished";
-    case MesosState::failed:
-      return "Failed";
-    case MesosState::killed:
-      return "Killed";
-    case MesosState::lost:
-      return "Gone";
-    case MesosState::unreachable:
-      return "Unreachable";
+void fill_service_ports(App& app, std::set<std::uint16_t>& used) {
+  std::uint16_t next = kFirstServicePort;
+  for (AppPort& port : app.ports) {
+    if (port.service_port != 0) continue;
+    while (next < kLastServicePort && !used.insert(next).second) ++next;
+    port.service_port = next;
   }
-  return "Unknown";
 }
 
-constexpr double kFirstRoundSeconds = 5;  // the longest wait for the first check
+bool differs_only_in_scale(App changed, const App& current) {
+  changed.instances = current.instances;
+  changed.version = current.version;
+  return changed == current;
+}
 
-WallTime to_wall_time(double seconds) {
-  return static_cast<WallTime>(seconds * 1e9);
+/// Returns `app` as the successor of `current`, which is null for a new app.
+Definition next_definition(App app, const Definition& current) {
+  const std::string version = app.version;
+  const bool is_scaling = current && differs_only_in_scale(app, current->app);
+  return std::make_shared<const AppVersion>(
+      AppVersion{.app = std::move(app),
+                 .configured = is_scaling ? current->configured : version,
+                 .scaled = version});
+}
+
+std::vector<DeploymentStep> steps_between(const Definition& current, const Definition& target) {
+  if (!target) return {DeploymentStep::stop};
+  if (!current) return {DeploymentStep::start, DeploymentStep::scale};
+  return {target->configured == current->configured &&
+                  differs_only_in_scale(target->app, current->app)
+              ? DeploymentStep::scale
+              : DeploymentStep::restart};
+}
+
+Definition current_definition(const AppRecord& record) {
+  return record.deleted ? nullptr : record.target;
+}
+
+void forget_readiness(AppRecord& record) {
+  for (Instance& instance : record.instances) {
+    instance.ready.reset();
+    instance.next_readiness_check = 0;
+    instance.has_replaced = false;
+  }
 }
 
 }  // namespace
-
-std::string marathon_time(WallTime time) {
-  const std::time_t seconds = time / 1'000'000'000;
-  std::tm parts{};
-  ::gmtime_r(&seconds, &parts);
-  char text[32];
-  const std::size_t size = std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts);
-  std::snprintf(text + size, sizeof text - size, ".%03dZ",
-                static_cast<int>(time / 1'000'000 % 1000));
-  return text;
-}
-
-std::string instance_id(const std::string& task_id) {
-  return task_id.substr(0, task_id.rfind("._app."));
-}
 
 void assign_service_ports(std::vector<App>& apps) {
   std::set<std::uint16_t> used;
   for (const App& app : apps) {
     for (const AppPort& port : app.ports) used.insert(port.service_port);
   }
-  std::uint16_t next = kFirstServicePort;
-  for (App& app : apps) {
-    for (AppPort& port : app.ports) {
-      if (port.service_port != 0) continue;
-      while (next < kLastServicePort && !used.insert(next).second) ++next;
-      port.service_port = next;
+  for (App& app : apps) fill_service_ports(app, used);
+}
+
+Marathon::Marathon(std::uint64_t seed, WallTime now, MarathonOptions options)
+    : options_{options},
+      outbox_{.rng = Rng{seed}},
+      rollback_version_{marathon_time(now)},
+      last_version_{now} {
+  elect(now);
+}
+
+// ---- changes -----------------------------------------------------------------------------------
+
+std::string Marathon::next_version(WallTime now) {
+  last_version_ = std::max(now, last_version_ + kMillisecond);
+  return marathon_time(last_version_);
+}
+
+void Marathon::assign_ports(App& app) const {
+  std::set<std::uint16_t> used;
+  for (const AppPort& port : app.ports) used.insert(port.service_port);
+  if (const AppRecord* record = find_app(app.id)) {  // an update keeps the assigned ports
+    const std::vector<AppPort>& before = record->app().ports;
+    for (std::size_t i = 0; i < std::min(before.size(), app.ports.size()); ++i) {
+      if (app.ports[i].service_port == 0 && used.insert(before[i].service_port).second) {
+        app.ports[i].service_port = before[i].service_port;
+      }
     }
   }
-}
-
-Marathon::Found Marathon::find(const std::string& task_id) {
-  for (auto& [id, record] : apps_) {
-    const auto instance = record.instances.find(instance_id(task_id));
-    if (instance == record.instances.end()) continue;
-    const bool same = instance->second.task_id == task_id;
-    return {.app = &record, .instance = same ? &instance->second : nullptr};
+  for (const auto& [id, record] : apps_) {
+    if (record.deleted) continue;
+    for (const AppPort& port : record.app().ports) used.insert(port.service_port);
   }
-  return {.app = nullptr, .instance = nullptr};
+  fill_service_ports(app, used);
 }
 
-void Marathon::add_app(App app, WallTime now) {
-  if (!is_marathon_app(app)) return;
-  if (app.version.empty()) app.version = marathon_time(now);
+ChangeResult Marathon::put(App app, const ChangeRequest& request) {
+  assign_ports(app);
   AppRecord& record = apps_[app.id];
-  record.configured = app.version;
-  record.app = std::move(app);
-  deploy(record, {"StartApplication", "ScaleApplication"}, now);
-}
-
-std::string Marathon::scale(const std::string& app_id, unsigned instances, WallTime now) {
-  if (!apps_.contains(app_id)) return marathon_time(now);
-  AppRecord& record = apps_.at(app_id);
-  if (record.app.instances == instances) return record.app.version;
-  record.app.instances = instances;
-  record.app.version = marathon_time(now);
-  deploy(record, {"ScaleApplication"}, now);
-  end_deployment_if_done(record, now);
-  return record.app.version;
-}
-
-void Marathon::deploy(AppRecord& record, std::vector<std::string> steps, WallTime now) {
-  const App& app = record.app;
-  if (record.deployment) {  // a forced deployment cancels the current one
-    events_.push_back(event_deployment("deployment_failed", app.id, *record.deployment, 0, now));
+  const Definition current = current_definition(record);
+  if (current && !record.deployment && app.instances == current->app.instances &&
+      differs_only_in_scale(app, current->app)) {
+    return Change{.deployment_id = make_uuid(outbox_.rng), .version = current->app.version};
   }
-  const Deployment& deployment = record.deployment.emplace(
-      Deployment{.id = make_uuid(rng_), .version = app.version, .steps = std::move(steps)});
-  events_.push_back(event_deployment("deployment_info", app.id, deployment, 0, now));
-  if (record.removed) {
-    for (std::size_t i = 0; i < app.checks.size(); ++i) {
-      events_.push_back(event_of_app("remove_health_check_event", app.id, now));
+  if (current || app.version.empty()) app.version = next_version(request.now);
+  const Definition target = next_definition(std::move(app), current);
+  return deploy(record, target,
+                {.id = "", .version = target->app.version, .steps = steps_between(current, target)},
+                request);
+}
+
+ChangeResult Marathon::scale(const std::string& app_id, unsigned instances,
+                             const ChangeRequest& request) {
+  App app = apps_.at(app_id).app();
+  app.instances = instances;
+  return put(std::move(app), request);
+}
+
+ChangeResult Marathon::restart(const std::string& app_id, const ChangeRequest& request) {
+  AppRecord& record = apps_.at(app_id);
+  AppVersion target = *record.target;
+  const std::string version = next_version(request.now);
+  target.configured = target.app.version = version;
+  return deploy(record, std::make_shared<const AppVersion>(std::move(target)),
+                {.id = "", .version = version, .steps = {DeploymentStep::restart}}, request);
+}
+
+ChangeResult Marathon::remove(const std::string& app_id, const ChangeRequest& request) {
+  return deploy(apps_.at(app_id), nullptr,
+                {.id = "", .version = next_version(request.now), .steps = {DeploymentStep::stop}},
+                request);
+}
+
+std::optional<Change> Marathon::roll_back(const std::string& deployment_id, WallTime now) {
+  store(now);
+  AppRecord* record = find_deployment(deployment_id);
+  if (record == nullptr) return std::nullopt;
+  const Definition current = current_definition(*record);
+  Definition target;
+  if (const Definition& original = record->deployment->original) {
+    App app = original->app;
+    app.version = rollback_version_;
+    const bool was_restart = record->deployment->steps.back() == DeploymentStep::restart;
+    target = next_definition(std::move(app), was_restart ? nullptr : current);
+  }
+  return *deploy(*record, target,
+                 {.id = "", .version = rollback_version_, .steps = steps_between(current, target)},
+                 {.now = now, .force = true});
+}
+
+bool Marathon::stop_deployment(const std::string& deployment_id, WallTime now) {
+  store(now);
+  AppRecord* record = find_deployment(deployment_id);
+  if (record != nullptr) cancel_deployment(*record, now);
+  return record != nullptr;
+}
+
+ChangeResult Marathon::deploy(AppRecord& record, Definition target, Deployment plan,
+                              const ChangeRequest& request) {
+  const WallTime now = request.now;
+  store(now);
+  plan.id = make_uuid(outbox_.rng);
+  if (record.deployment && !request.force) {
+    const App& app = record.app();
+    outbox_.emit(app, event_deployment_failed(app, plan, kLockedMessage, now));
+    outbox_.emit(app, event_group_change_failed(plan.version, kLockedMessage, now));
+    return Conflict{record.deployment->id};
+  }
+  if (record.deployment) cancel_deployment(record, now);
+  forget_readiness(record);
+  plan.original = current_definition(record);
+  record.deleted = target == nullptr;
+  if (target) record.target = std::move(target);
+  record.deployment = std::move(plan);
+  announce(record, now);
+  pending_ = {.app_id = record.app().id, .version = record.deployment->version, .request = request};
+  return Change{.deployment_id = record.deployment->id, .version = record.deployment->version};
+}
+
+void Marathon::announce(AppRecord& record, WallTime now) {
+  const App& app = record.app();
+  const Deployment& plan = *record.deployment;
+  outbox_.emit(app, event_deployment_step("deployment_info", app, plan, plan.steps[0], now));
+  if (record.deleted) {
+    for (std::size_t i = 0; i < app.checks.size() && is_marathon_app(app); ++i) {
+      outbox_.emit(app, event_of_app("remove_health_check_event", app.id, now));
     }
     record.schedules.clear();
   } else {
-    schedule_checks(record, now);
+    schedule_checks(record, record.target, outbox_, now);
   }
-  events_.push_back(event_group_changed(app.version, now));
-  for (std::size_t step = 1; step < deployment.steps.size(); ++step) {
-    events_.push_back(
-        event_deployment("deployment_step_success", app.id, deployment, step - 1, now));
-    events_.push_back(event_deployment("deployment_info", app.id, deployment, step, now));
+  for (std::size_t i = 1; i < plan.steps.size(); ++i) {
+    outbox_.emit(
+        app, event_deployment_step("deployment_step_success", app, plan, plan.steps[i - 1], now));
+    outbox_.emit(app, event_deployment_step("deployment_info", app, plan, plan.steps[i], now));
   }
 }
 
-void Marathon::end_deployment_if_done(AppRecord& record, WallTime now) {
-  const App& app = record.app;
-  if (!record.deployment || record.instances.size() != app.instances) return;
-  const bool done = std::ranges::all_of(record.instances, [&](const auto& entry) {
-    const Instance& instance = entry.second;
-    if (has_readiness_check(record, instance) && instance.ready != true) return false;
-    return instance.state == MesosState::running && health_of(app, instance) == true;
-  });
-  if (done && !record.removed) end_deployment(record, now);
+void Marathon::store(WallTime now) {
+  if (!pending_) return;
+  const PendingChange change = *std::exchange(pending_, std::nullopt);
+  AppRecord& record = apps_.at(change.app_id);
+  const bool is_new = record.stored == nullptr;
+  record.stored = current_definition(record);
+  const App& app = record.app();
+  outbox_.emit(app, event_group_changed(change.version, now));
+  if (const ChangeRequest& request = change.request; !request.uri.empty()) {
+    const char* pod_event = record.deleted ? "pod_deleted_event"
+                            : is_new       ? "pod_created_event"
+                                           : "pod_updated_event";
+    outbox_.emit(app, app.containers.empty()
+                          ? event_api_post(*record.target, request.client, request.uri, now)
+                          : event_pod_change(pod_event, request.client, request.uri, now));
+  }
+  schedule(record, false, now);
 }
 
-void Marathon::end_deployment(AppRecord& record, WallTime now) {
-  const App& app = record.app;
-  const Deployment& deployment = *record.deployment;
-  const std::size_t last = deployment.steps.size() - 1;
-  events_.push_back(event_deployment("deployment_step_success", app.id, deployment, last, now));
-  events_.push_back(event_deployment("deployment_success", app.id, deployment, last, now));
+void Marathon::cancel_deployment(AppRecord& record, WallTime now) {
+  outbox_.emit(record.app(), event_deployment_failed(record.app(), *record.deployment,
+                                                     "The upgrade has been cancelled", now));
   record.deployment.reset();
 }
 
-void Marathon::launch(const std::string& app_id, const std::string& task_id,
-                      const std::string& agent_id, Placement at, WallTime now) {
-  if (!apps_.contains(app_id)) return;
-  AppRecord& record = apps_.at(app_id);
-  Instance& instance = record.instances[instance_id(task_id)];
-  // Results belong to the instance, so the new task inherits them until the next check.
-  instance = {.task_id = task_id,
-              .agent_id = agent_id,
-              .version = record.app.version,
-              .at = std::move(at),
-              .addresses = {},
-              .staged = now,
-              .running = {},
-              .results = std::move(instance.results)};
-  events_.push_back(event_instance(instance, record.app, "Scheduled", false, now));
-  events_.push_back(event_instance(instance, record.app, "Provisioned", true, now));
-}
+// ---- scheduling --------------------------------------------------------------------------------
 
-void Marathon::update(const std::string& task_id, const MesosStatus& status) {
-  const auto [record, instance] = find(task_id);
-  if (instance == nullptr) return;
-  const App& app = record->app;
-  const bool changed = instance->state != status.state;
-  instance->state = status.state;
-  if (!status.networks.empty()) instance->addresses = status.networks.front().addresses;
-  if (!instance->running && status.state == MesosState::running) instance->running = status.time;
-  events_.push_back(event_status(*instance, app, status.message, status.time));
-  if (changed) {
-    events_.push_back(
-        event_instance(*instance, app, condition_of(status.state), true, status.time));
-  }
-  const AppHealthCheck* check = mesos_check(app);
-  if (status.healthy && check != nullptr) {
-    const auto check_index = static_cast<std::size_t>(check - app.checks.data());
-    record_result({.app_id = app.id, .task_id = task_id, .check = check_index},
-                  *status.healthy ? std::nullopt : std::optional<std::string>{""}, status.time);
-  }
-  end_deployment_if_done(*record, status.time);
-}
-
-void Marathon::expunge(const std::string& task_id, WallTime now) {
-  const auto [record, instance] = find(task_id);
-  if (instance == nullptr) return;
-  record->instances.erase(instance_id(task_id));
-  end_deployment_if_done(*record, now);
-  drop_if_gone(*record, now);
-}
-
-void Marathon::remove(const std::string& app_id, WallTime now) {
-  if (!apps_.contains(app_id)) return;
-  AppRecord& record = apps_.at(app_id);
-  record.removed = true;
-  record.app.version = marathon_time(now);
-  record.app.instances = 0;
-  deploy(record, {"StopApplication"}, now);
-  drop_if_gone(record, now);
-}
-
-void Marathon::drop_if_gone(AppRecord& record, WallTime now) {
-  if (!record.removed || !record.instances.empty()) return;
-  events_.push_back(event_of_app("app_terminated_event", record.app.id, now));
-  end_deployment(record, now);
-  apps_.erase(std::string{record.app.id});
-}
-
-std::vector<std::string> Marathon::take_events() {
-  return std::exchange(events_, {});
-}
-
-// ---- health checks -----------------------------------------------------------------------------
-
-// Schedules Marathon's own health checks and records their results. MarathonServer runs the probes.
-
-std::optional<bool> health_of(const App& app, const Marathon::Instance& instance) {
-  bool all_pass = true;
-  bool unknown = false;
-  for (std::size_t i = 0; i < app.checks.size(); ++i) {
-    if (app.checks[i].by_mesos && &app.checks[i] != mesos_check(app)) continue;
-    const auto result = instance.results.find(i);
-    unknown = unknown || result == instance.results.end();
-    all_pass = all_pass && result != instance.results.end() && result->second.alive();
-  }
-  if (all_pass) return true;
-  return unknown ? std::nullopt : std::optional{false};
-}
-
-void Marathon::schedule_checks(AppRecord& record, WallTime now) {
-  const App& app = record.app;
-  CheckSchedule& schedule = record.schedules[app.version];
-  schedule.next.clear();
-  for (const AppHealthCheck& check : app.checks) {
-    schedule.next.push_back(now +
-                            to_wall_time(std::min(check.interval_seconds, kFirstRoundSeconds)));
-    events_.push_back(event_check_added(app, check, now));
+void Marathon::schedule(AppRecord& record, bool check_scale, WallTime now) {
+  InstanceLifecycle{record, outbox_, now}.remove_ended();
+  if (!has_leader_ || (pending_ && pending_->app_id == record.app().id)) return;
+  AppScheduler scheduler{record, outbox_, now};
+  if (record.deployment) {
+    scheduler.advance_deployment();
+  } else if (check_scale) {
+    scheduler.scale();
   }
 }
 
-std::vector<Marathon::Job> Marathon::due_checks(WallTime now) {
-  std::vector<Job> out;
-  for (auto& [id, record] : apps_) {
-    std::erase_if(record.schedules, [&owner = record](const auto& entry) {
-      return entry.first != owner.app.version &&
-             std::ranges::none_of(owner.instances, [&](const auto& instance) {
-               return instance.second.version == entry.first;
-             });
-    });
-    for (auto& [version, schedule] : record.schedules) {
-      for (std::size_t i = 0; i < schedule.next.size(); ++i) {
-        const AppHealthCheck& check = record.app.checks[i];
-        if (check.by_mesos || schedule.next[i] > now) continue;
-        const WallTime interval = to_wall_time(check.interval_seconds);
-        schedule.next[i] += interval;
-        if (schedule.next[i] <= now) schedule.next[i] = now + interval;  // skips missed rounds
-        for (auto& [instance_id, instance] : record.instances) {
-          if (instance.version != version) continue;
-          if (instance.state == MesosState::running) {
-            out.push_back({.app_id = id, .task_id = instance.task_id, .check = i});
-          } else {
-            instance.results.erase(i);  // a replacement that is running by then inherits the result
-          }
-        }
-      }
+void Marathon::advance(WallTime now) {
+  if (pending_ && now >= pending_->request.now + kStoreMilliseconds * kMillisecond) store(now);
+  if (!has_leader_) return;
+  if (now >= next_reconciliation_) {
+    next_reconciliation_ = now + wall_duration(options_.reconciliation_seconds);
+    for (auto& [id, record] : apps_) {
+      schedule(record, InstanceLifecycle{record, outbox_, now}.reconcile(), now);
     }
   }
-  return out;
+  if (now >= next_scale_check_) {
+    next_scale_check_ = now + wall_duration(kScaleCheckSeconds);
+    for (auto& [id, record] : apps_) schedule(record, true, now);
+  }
+  std::erase_if(apps_, [](const auto& entry) {
+    const AppRecord& record = entry.second;
+    return record.deleted && !record.deployment && record.instances.empty();
+  });
 }
 
-bool Marathon::record_result(const Job& job, const std::optional<std::string>& failure,
-                             WallTime now) {
-  const auto [record, instance] = find(job.task_id);
-  if (instance == nullptr) return false;
-  const App& app = record->app;
-  const AppHealthCheck& check = app.checks[job.check];
-  const std::optional<bool> health_before = health_of(app, *instance);
-  CheckResult& result = instance->results[job.check];
-  const CheckResult before = result;
-  bool kill = false;
-  const bool in_grace_period =
-      !result.first_success &&
-      instance->running.value_or(now) + to_wall_time(check.grace_period_seconds) > now;
-  if (!failure) {
-    if (!result.first_success) result.first_success = now;
-    result.last_success = now;
-    result.consecutive_failures = 0;
-  } else if (!in_grace_period) {  // a failure in the grace period leaves an empty result
-    events_.push_back(event_check_failed(*instance, app, check, now));
-    // Marathon compares before it counts the new failure, so it tolerates one extra failure. Mesos
-    // kills the tasks that fail Mesos health checks.
-    kill = !check.by_mesos && check.max_consecutive_failures > 0 &&
-           before.consecutive_failures >= check.max_consecutive_failures;
-    if (kill) events_.push_back(event_unhealthy_kill(*instance, app, before, now));
-    result.last_failure = now;
-    result.last_failure_cause = *failure;
-    ++result.consecutive_failures;
-  }
-  if (const std::optional<bool> health = health_of(app, *instance); health != health_before) {
-    events_.push_back(event_health_changed(*instance, app, health, now));
-  }
-  if (result.alive() != before.alive()) {
-    events_.push_back(event_check_changed(*instance, app, result.alive(), now));
-  }
-  end_deployment_if_done(*record, now);
-  return kill;
+void Marathon::launch(const TaskRef& ref, const std::string& agent_id, Placement at, WallTime now) {
+  AppRecord& record = apps_.at(ref.app_id);
+  const auto instance = std::ranges::find(record.instances, ref.instance_id, &Instance::id);
+  MUSTER_ASSERT(instance != record.instances.end() && instance->is_scheduled());
+  InstanceLifecycle{record, outbox_, now}.launch(
+      *instance, {.id = ref.task_id, .agent_id = agent_id, .at = std::move(at)});
 }
 
-void Marathon::discard_results(WallTime now) {
-  for (auto& [id, record] : apps_) {
-    for (auto& [instance_id, instance] : record.instances) {
-      instance.ready.reset();
-      instance.next_readiness_check = 0;
-      // The results of Mesos health checks survive, because they are part of the task status.
-      std::erase_if(instance.results, [&owner = record](const auto& entry) {
-        return !owner.app.checks[entry.first].by_mesos;
-      });
-    }
-    for (auto& [version, schedule] : record.schedules) {
-      for (std::size_t i = 0; i < schedule.next.size(); ++i) {
-        const double wait = std::min(record.app.checks[i].interval_seconds, kFirstRoundSeconds);
-        schedule.next[i] = now + to_wall_time(wait);
-      }
-    }
+void Marathon::update(const TaskRef& ref, const MesosStatus& status, std::size_t check) {
+  if (Instance* instance = find_live(ref)) {
+    AppRecord& record = apps_.at(ref.app_id);
+    const bool check_scale =
+        InstanceLifecycle{record, outbox_, status.time}.update(*instance, status, check);
+    schedule(record, check_scale, status.time);
+    return;
   }
-  events_.clear();
+  if (find_instance(ref) != nullptr) return;  // a late update of a task that has ended
+  if (is_terminal(status.state)) {
+    outbox_.events.push_back(event_unknown_instance_terminated(ref, status.time));
+  } else if (status.state != MesosState::unreachable && status.state != MesosState::killing) {
+    outbox_.orders.push_back({Order::Kind::kill, ref});  // an expunged task has returned
+  }
 }
 
-std::optional<bool> Marathon::healthy(const std::string& task_id) const {
-  for (const auto& [id, record] : apps_) {
-    const auto found = record.instances.find(instance_id(task_id));
-    if (found == record.instances.end()) continue;
-    Instance instance = found->second;
-    std::erase_if(instance.results, [&](const auto& entry) {  // ignores the previous task's results
-      const CheckResult& result = entry.second;
-      return std::max(result.last_success, result.last_failure) < instance.running;
-    });
-    return health_of(record.app, instance);
-  }
-  return std::nullopt;
-}
+// ---- checks ------------------------------------------------------------------------------------
 
-// ---- readiness checks --------------------------------------------------------------------------
-
-// Marathon's readiness checks. They run only during a deployment and produce no events.
-
-bool has_readiness_check(const Marathon::AppRecord& record, const Marathon::Instance& instance) {
-  return record.app.readiness_check && record.deployment &&
-         instance.version == record.deployment->version;
-}
-
-std::vector<Marathon::Job> Marathon::due_readiness_checks(WallTime now) {
-  std::vector<Job> jobs;
-  for (auto& [id, record] : apps_) {
-    for (auto& [key, instance] : record.instances) {
-      if (!has_readiness_check(record, instance) || instance.state != MesosState::running ||
-          instance.ready == true || instance.next_readiness_check > now) {
-        continue;
-      }
-      instance.next_readiness_check =
-          now + static_cast<WallTime>(record.app.readiness_check->interval_seconds * 1e9);
-      jobs.push_back({.app_id = id, .task_id = instance.task_id, .check = 0});
-    }
-  }
+std::vector<CheckJob> Marathon::due_checks(WallTime now) {
+  std::vector<CheckJob> jobs;
+  if (!has_leader_) return jobs;
+  for (auto& [id, record] : apps_) collect_due_checks(record, now, jobs);
   return jobs;
 }
 
-void Marathon::readiness_result(const Job& job, unsigned status, WallTime now) {
-  const auto [record, instance] = find(job.task_id);
-  if (instance == nullptr || !has_readiness_check(*record, *instance) || instance->ready == true)
-    return;
-  const std::vector<unsigned>& statuses = record->app.readiness_check->ready_statuses;
-  instance->ready = std::ranges::find(statuses, status) != statuses.end();
-  end_deployment_if_done(*record, now);
+void Marathon::record_result(const CheckJob& job, const std::optional<std::string>& failure,
+                             WallTime now) {
+  Instance* instance = find_live(job.task);
+  if (instance == nullptr) return;
+  record_check_result(*instance, job.check, failure, outbox_, now);
+  schedule(apps_.at(job.task.app_id), false, now);
+}
+
+std::vector<CheckJob> Marathon::due_readiness_checks(WallTime now) {
+  std::vector<CheckJob> jobs;
+  if (!has_leader_) return jobs;
+  for (auto& [id, record] : apps_) collect_due_readiness_checks(record, now, jobs);
+  return jobs;
+}
+
+void Marathon::readiness_result(const CheckJob& job, unsigned status, WallTime now) {
+  Instance* instance = find_live(job.task);
+  if (instance == nullptr) return;
+  AppRecord& record = apps_.at(job.task.app_id);
+  record_readiness_result(record, *instance, status);
+  schedule(record, false, now);
+}
+
+// ---- leader changes ----------------------------------------------------------------------------
+
+void Marathon::discard_results(WallTime now) {
+  store(now);
+  for (auto& [id, record] : apps_) {
+    forget_readiness(record);
+    record.schedules.clear();
+    for (Instance& instance : record.instances) {
+      instance.earlier_results.clear();
+      // The results of Mesos health checks survive, because they are part of the task status.
+      std::erase_if(instance.results, [&instance](const auto& entry) {
+        return !instance.app().checks[entry.first].by_mesos;
+      });
+    }
+  }
+  outbox_.events.clear();
+}
+
+void Marathon::abdicate(WallTime now) {
+  discard_results(now);
+  has_leader_ = false;
+}
+
+void Marathon::elect(WallTime now) {
+  discard_results(now);
+  has_leader_ = true;
+  next_reconciliation_ =
+      now + wall_duration(std::min(kInitialDelaySeconds, options_.reconciliation_seconds));
+  next_scale_check_ = now + wall_duration(kInitialDelaySeconds);
+  for (auto& [id, record] : apps_) {
+    if (record.deployment) {
+      record.deployment->has_begun = false;  // so a restart stops its surplus again
+      announce(record, now);
+    }
+    if (!record.deleted) {
+      schedule_checks(record, record.target, outbox_, now);
+      for (const Instance& instance : record.instances) {
+        schedule_checks(record, instance.definition, outbox_, now);
+      }
+    }
+    schedule(record, false, now);
+  }
+}
+
+// ---- lookups -----------------------------------------------------------------------------------
+
+const AppRecord* Marathon::find_app(const std::string& app_id) const {
+  const auto found = apps_.find(app_id);
+  return found == apps_.end() || found->second.deleted ? nullptr : &found->second;
+}
+
+const Instance* Marathon::find_instance(const TaskRef& ref) const {
+  const auto app = apps_.find(ref.app_id);
+  if (app == apps_.end()) return nullptr;
+  const auto instance = std::ranges::find(app->second.instances, ref.instance_id, &Instance::id);
+  return instance == app->second.instances.end() ? nullptr : &*instance;
+}
+
+Instance* Marathon::find_live(const TaskRef& ref) {
+  const auto app = apps_.find(ref.app_id);
+  if (app == apps_.end()) return nullptr;
+  for (Instance& instance : app->second.instances) {
+    if (instance.has_live_task() && instance.task->id == ref.task_id) return &instance;
+  }
+  return nullptr;
+}
+
+AppRecord* Marathon::find_deployment(const std::string& deployment_id) {
+  for (auto& [id, record] : apps_) {
+    if (record.deployment && record.deployment->id == deployment_id) return &record;
+  }
+  return nullptr;
+}
+
+std::vector<std::string> Marathon::take_events() {
+  std::vector<std::string> events = std::exchange(outbox_.events, {});
+  if (!has_leader_) events.clear();
+  return events;
+}
+
+std::vector<Order> Marathon::take_orders() {
+  return has_leader_ ? std::exchange(outbox_.orders, {}) : std::vector<Order>{};
 }
 
 }  // namespace muster::dev

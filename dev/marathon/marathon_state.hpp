@@ -6,131 +6,128 @@
 #include <string>
 #include <vector>
 
-#include "base/rng.hpp"
-#include "dev/apps/app.hpp"
-#include "dev/apps/task_plan.hpp"
-#include "dev/mesos/master_model.hpp"
+#include "base/result.hpp"
+#include "dev/marathon/marathon_checks.hpp"
+#include "dev/marathon/marathon_model.hpp"
 
-/// The state of the emulated Marathon: apps, instances and health check results. Like the emulated
-/// master, it shares no code with muster's parser.
 namespace muster::dev {
 
-/// "2015-04-02T09:37:00.596Z"
-std::string marathon_time(WallTime time);
-/// Returns `web.instance-UUID` for `web.instance-UUID._app.2`. A replacement task has the same
-/// instance ID.
-std::string instance_id(const std::string& task_id);
 /// Assigns a unique service port to each port without one, as Marathon does when it stores an app.
 void assign_service_ports(std::vector<App>& apps);
 
-/// The history of one health check on one instance. Marathon keeps it only in the leader's memory.
-struct CheckResult {
-  std::optional<WallTime> first_success;
-  std::optional<WallTime> last_success;
-  std::optional<WallTime> last_failure;
-  std::string last_failure_cause;
-  unsigned consecutive_failures = 0;
+/// The time from a deployment's first event until the API shows the new definition.
+inline constexpr unsigned kStoreMilliseconds = 20;
 
-  bool alive() const noexcept {
-    return last_success && (!last_failure || *last_success > *last_failure);
-  }
+/// The circumstances of a request that changes an app.
+struct ChangeRequest {
+  WallTime now = 0;
+  bool force = false;  // cancels the app's deployment, instead of failing
+  /// The request's path, if Marathon announces it in an api_post_event or a pod's event.
+  std::string uri = {};
+  std::string client = {};  // its IP address
 };
 
-/// Deterministic and without I/O: times are passed in, and IDs derive from the seed. Formatted
-/// events accumulate until take_events().
+struct Change {
+  std::string deployment_id;
+  std::string version;
+};
+
+/// The app is locked by a deployment.
+struct Conflict {
+  std::string deployment_id;
+};
+
+using ChangeResult = Result<Change, Conflict>;
+
+/// The emulated Marathon, which makes all scheduling decisions. It is deterministic and without
+/// I/O: times are passed in, and IDs derive from the seed. Events and orders accumulate until they
+/// are taken. Like the emulated master, it shares no code with muster's parser.
 class Marathon {
  public:
-  struct Instance {
-    std::string task_id;
-    std::string agent_id;
-    std::string version;  // the app version at launch
-    Placement at;
-    MesosState state = MesosState::staging;
-    std::vector<std::string> addresses;
-    WallTime staged = 0;
-    std::optional<WallTime> running;             // when the task started running
-    std::map<std::size_t, CheckResult> results;  // by index in App::checks
-    std::optional<bool> ready = {};              // the readiness result in the current deployment
-    WallTime next_readiness_check = 0;
-  };
-  struct Deployment {
-    std::string id;
-    std::string version;
-    std::vector<std::string> steps;  // "StartApplication", "ScaleApplication"
-  };
-  /// The health check schedule of one app version.
-  struct CheckSchedule {
-    std::vector<WallTime> next;  // due times, parallel to App::checks
-  };
-  struct AppRecord {
-    App app;                 // the current version and the target number of instances
-    std::string configured;  // the version of the last change other than scaling
-    std::map<std::string, Instance> instances;       // by instance id
-    std::map<std::string, CheckSchedule> schedules;  // by version
-    std::optional<Deployment> deployment;
-    bool removed = false;  // deleted, but instances are still stopping
-  };
-  /// A check that is due.
-  struct Job {
-    std::string app_id;
-    std::string task_id;
-    std::size_t check = 0;
-  };
+  Marathon(std::uint64_t seed, WallTime now, MarathonOptions options = {});
 
-  explicit Marathon(std::uint64_t seed) : rng_{seed} {}
+  // Changes. Each starts a deployment, whose work begins when the change has been stored.
+  /// Creates or updates an app. It gets a new version, unless it is new and already has one.
+  ChangeResult put(App app, const ChangeRequest& request);
+  /// These three require that the app exists.
+  ChangeResult scale(const std::string& app_id, unsigned instances, const ChangeRequest& request);
+  ChangeResult restart(const std::string& app_id, const ChangeRequest& request);
+  ChangeResult remove(const std::string& app_id, const ChangeRequest& request);
+  /// Cancels a deployment and deploys what it replaced. Returns nothing if the ID is unknown.
+  std::optional<Change> roll_back(const std::string& deployment_id, WallTime now);
+  /// Cancels a deployment and leaves the instances as they are. Returns false if the ID is unknown.
+  bool stop_deployment(const std::string& deployment_id, WallTime now);
+  /// Stores the last change without waiting for kStoreMilliseconds.
+  void store(WallTime now);
 
-  // Called by the launcher.
-  void add_app(App app, WallTime now);
-  /// Returns the app's new version.
-  std::string scale(const std::string& app_id, unsigned instances, WallTime now);
-  /// Deletes the app once its last instance has been expunged.
-  void remove(const std::string& app_id, WallTime now);
-  void launch(const std::string& app_id, const std::string& task_id, const std::string& agent_id,
-              Placement at, WallTime now);
-  /// Applies a Mesos status update. `status.healthy` is set only for Mesos health checks.
-  void update(const std::string& task_id, const MesosStatus& status);
-  /// Removes an instance that will not be restarted.
-  void expunge(const std::string& task_id, WallTime now);
+  /// Does the work that is due by `now`. Call it many times a second.
+  void advance(WallTime now);
 
-  // Health checks.
-  std::vector<Job> due_checks(WallTime now);
-  /// Records a check's result; `failure` holds the cause if it failed. Returns true if the task has
-  /// failed too often and must be killed.
-  bool record_result(const Job& job, const std::optional<std::string>& failure, WallTime now);
-  /// Emulates a leader change: discards Marathon's check results and restarts the schedule.
-  void discard_results(WallTime now);
-  /// Like health_of(), but ignores results inherited from the instance's previous task.
-  std::optional<bool> healthy(const std::string& task_id) const;
+  // Reports from the Mesos agents.
+  /// Records the launch of a scheduled instance.
+  void launch(const TaskRef& ref, const std::string& agent_id, Placement at, WallTime now);
+  /// Applies a status update. `status.healthy` is set only for Mesos health checks, and covers all
+  /// containers of a pod. `check` is the index of the check whose result caused the update.
+  void update(const TaskRef& ref, const MesosStatus& status, std::size_t check = 0);
 
-  // Readiness checks.
-  std::vector<Job> due_readiness_checks(WallTime now);
+  // Health and readiness checks. Results for a task that has ended are ignored.
+  std::vector<CheckJob> due_checks(WallTime now);
+  /// `failure` holds the cause if the check failed.
+  void record_result(const CheckJob& job, const std::optional<std::string>& failure, WallTime now);
+  std::vector<CheckJob> due_readiness_checks(WallTime now);
   /// `status` is the HTTP status of the task's response, or 0 if there was none.
-  void readiness_result(const Job& job, unsigned status, WallTime now);
+  void readiness_result(const CheckJob& job, unsigned status, WallTime now);
 
+  // Leader changes.
+  /// Discards what a leader keeps only in memory: check results and unsent events.
+  void discard_results(WallTime now);
+  /// Like discard_results(), and also suspends all scheduling until elect().
+  void abdicate(WallTime now);
+  /// Starts a new leader, which restarts the checks and resumes the deployments.
+  void elect(WallTime now);
+  bool has_leader() const noexcept { return has_leader_; }
+
+  const MarathonOptions& options() const noexcept { return options_; }
+  /// Includes deleted apps whose tasks are still stopping.
   const std::map<std::string, AppRecord>& apps() const noexcept { return apps_; }
+  /// Returns null if the app is unknown or deleted.
+  const AppRecord* find_app(const std::string& app_id) const;
+  /// Ignores the task ID. Returns null if the instance is unknown.
+  const Instance* find_instance(const TaskRef& ref) const;
   std::vector<std::string> take_events();
+  /// Returns nothing while there is no leader.
+  std::vector<Order> take_orders();
 
  private:
-  struct Found {
-    AppRecord* app;
-    Instance* instance;  // null if the instance now has another task
+  /// A change that was announced, but is not stored yet.
+  struct PendingChange {
+    std::string app_id;
+    std::string version;
+    ChangeRequest request;
   };
-  Found find(const std::string& task_id);
-  void schedule_checks(AppRecord& record, WallTime now);
-  void deploy(AppRecord& record, std::vector<std::string> steps, WallTime now);
-  void end_deployment_if_done(AppRecord& record, WallTime now);
-  void end_deployment(AppRecord& record, WallTime now);
-  void drop_if_gone(AppRecord& record, WallTime now);
 
-  Rng rng_;
+  std::string next_version(WallTime now);
+  void assign_ports(App& app) const;
+  /// `target` is null to delete the app. Fails if the app is locked.
+  ChangeResult deploy(AppRecord& record, Definition target, Deployment plan,
+                      const ChangeRequest& request);
+  void announce(AppRecord& record, WallTime now);
+  void cancel_deployment(AppRecord& record, WallTime now);
+  AppRecord* find_deployment(const std::string& deployment_id);
+  /// Returns the instance if `ref` names its current task, and that task has not ended.
+  Instance* find_live(const TaskRef& ref);
+  /// Advances the app's deployment. If it has none, `check_scale` corrects the instance count.
+  void schedule(AppRecord& record, bool check_scale, WallTime now);
+
+  MarathonOptions options_;
+  Outbox outbox_;
   std::map<std::string, AppRecord> apps_;
-  std::vector<std::string> events_;
+  std::optional<PendingChange> pending_;
+  bool has_leader_ = true;
+  std::string rollback_version_;
+  WallTime last_version_;
+  WallTime next_reconciliation_ = 0;
+  WallTime next_scale_check_ = 0;
 };
-
-/// Returns whether all active checks pass, or nothing while any of them has no result.
-std::optional<bool> health_of(const App& app, const Marathon::Instance& instance);
-
-/// Returns true if the current deployment checks this instance's readiness.
-bool has_readiness_check(const Marathon::AppRecord& record, const Marathon::Instance& instance);
 
 }  // namespace muster::dev

@@ -26,6 +26,7 @@ struct Delivery {
   std::optional<std::size_t> octets{};  // only so many, head included
   bool stalls = false;                  // then nothing more, where else the connection ends
   unsigned pause_ms = 0;                // before each 64 octets
+  unsigned delay_ms = 0;                // before the response
 };
 
 struct ApiResponse {

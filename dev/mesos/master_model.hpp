@@ -144,6 +144,8 @@ struct MesosStatus {
   bool from_master = false;
   StatusReason reason = StatusReason::none;
   std::optional<bool> healthy{};
+  /// The task is already running, because this update had to wait for an acknowledgement.
+  bool is_overtaken = false;
   // The container's part; all empty in an update of the master's own.
   std::string container_id{};
   std::string parent_container_id{};  // the executor's container, for the tasks of a pod

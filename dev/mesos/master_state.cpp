@@ -203,7 +203,7 @@ void Master::update_task(const std::string& task_id, MesosStatus status) {
 /// The master keeps the latest of each run of equal states, so a status list never grows by
 /// health updates.
 void Master::record(TaskRecord& task, MesosStatus status) {
-  task.state = status.state;
+  task.state = status.is_overtaken ? MesosState::running : status.state;
   if (!task.statuses.empty() && task.statuses.back().state == status.state) {
     task.statuses.back() = std::move(status);
   } else {

@@ -177,8 +177,8 @@ def case_life():
         until("the stream is there", lambda: pathlib.Path("/tmp/stream").stat().st_size > 0)
         for app in ("fail", "finish", "tokill", "sickkill"):
             run("scale", app, 1)
-        until("the others have failed, finished and been killed", lambda: all(
-            "300" in tasks(app)[0]["note"] for app in ("/fail", "/finish", "/sickkill")))
+        until("two have failed and finished", lambda: all("300" in tasks(app)[0]["note"] for app in ("/fail", "/finish")))
+        until("the unhealthy one is relaunched", lambda: not tasks("/sickkill")[0]["task"].endswith(".1") and tasks("/sickkill")[0]["task"])
         until("tokill runs", lambda: tasks("/tokill")[0]["state"] == "RUNNING")
         first = tasks("/tokill")[0]["task"]
         run("kill", "--app", "tokill")
@@ -359,7 +359,84 @@ def case_marathon():
         equal(curl("/ping").stdout, "pong\n", "well again")
         run("remove", "/shop/web")
         until("Marathon has no app", lambda: json.loads(curl("/v2/apps").stdout) == {"apps": []})
-        equal((tasks("/shop/web"), run("scale", "/shop/web", 1, check=False).returncode), ([], 1), "it is gone")
+        until("its tasks have ended", lambda: not tasks("/shop/web"))
+        equal(run("scale", "/shop/web", 1, check=False).returncode, 1, "it is gone")
+
+
+def case_deploy():
+    def request(method, path, body=None):
+        options = ("-d", json.dumps(body)) if body else ()
+        output = run("exec", 1, "--", "curl", "-s", "-m", 30, "-w", "\n%{http_code}", "-X", method, *options,
+                     "http://10.66.0.250:8080/v2" + path, check=False).stdout
+        text, status = output.rsplit("\n", 1)
+        return int(status), json.loads(text) if text.startswith(("{", "[")) else text
+
+    def deployed_texts():
+        until("the deployment ends", lambda: request("GET", "/deployments") == (200, []))
+        return [fetch(1, f"http://{task['address']}/").split()[-1] for task in tasks("/web")]
+
+    def command(text):
+        return f"exec muster-dev serve --http $PORT0 --text {text}"
+
+    def states():
+        return sorted(task["state"] for task in request("GET", "/apps/web")[1]["app"]["tasks"])
+
+    web = {"id": "/web", "instances": 2, "cmd": command("first"), "portDefinitions": [{"name": "http"}],
+           "healthChecks": [{"protocol": "HTTP", "intervalSeconds": 0.2}],
+           "readinessChecks": [{"portName": "http", "intervalSeconds": 0.2}]}
+    with Cluster([{"id": "/idle", "cmd": "sleep 1000", "instances": 0}], options=("--no-task-killing",)):
+        run("wait", "--apps", "--seconds", LIMIT)
+        equal(request("POST", "/apps", web)[0], 201, "created")
+        equal(deployed_texts(), ["first"] * 2, "the first version")
+        equal(request("PUT", "/apps/web", {"cmd": command("second")})[0], 200, "updated")
+        equal(deployed_texts(), ["second"] * 2, "the second version")
+
+        stuck = request("PUT", "/apps/web", {"cmd": "exec sleep 1000"})[1]["deploymentId"]
+        until("both versions run", lambda: states() == ["TASK_RUNNING"] * 4)
+        equal(request("PUT", "/apps/web", {"instances": 1})[0], 409, "locked")
+        equal(request("DELETE", f"/deployments/{stuck}")[0], 200, "rolled back")
+        equal(request("DELETE", "/leader?seconds=1")[0], 200, "abdicated")
+        until("the standby leads", lambda: request("GET", "/leader") == (200, {"leader": "10.66.0.251:8080"}))
+        equal(deployed_texts(), ["second"] * 2, "the restored version")
+
+        request("PUT", "/apps/web", {"instances": 0})
+        equal(deployed_texts(), [], "suspended")
+        lingering = "trap 'touch /run/muster-dev/signaled' TERM; touch /run/muster-dev/trapped; while :; do sleep 0.1; done"
+        request("PUT", "/apps/web?partialUpdate=false", {"cmd": lingering, "taskKillGracePeriodSeconds": 600})
+        node = until("it runs", lambda: tasks("/web") and tasks("/web")[0]["node"]).removeprefix("node")
+        until("it traps signals", lambda: run("exec", node, "--", "test", "-e", "/run/muster-dev/trapped", check=False).returncode == 0)
+        equal(request("DELETE", "/apps/web")[0], 200, "deleted")
+        equal(request("GET", "/apps/web")[0], 404, "the deleted app")
+        until("it got SIGTERM", lambda: run("exec", node, "--", "test", "-e", "/run/muster-dev/signaled", check=False).returncode == 0)
+        equal([task["state"] for task in tasks("/web")], ["RUNNING"], "the stopping task")
+        run("kill", "--app", "web", "--signal", "KILL")
+        equal(deployed_texts(), [], "after its end")
+
+
+def case_statuses():
+    def container(name, check):
+        return {"name": name, "resources": {"cpus": 0.1, "mem": 32}, "exec": {"command": {"shell": "exec sleep 1000"}},
+                "healthCheck": {"exec": {"command": {"shell": check}}, "delaySeconds": 0, "gracePeriodSeconds": 0,
+                                "intervalSeconds": 0.2, "maxConsecutiveFailures": 0}}
+
+    def updates():
+        lines = pathlib.Path("/tmp/stream").read_text().split("\n")[:-1]
+        return {(update["status"]["task_id"]["value"].split(".")[2], update["state"], update["status"]["state"],
+                 update["status"].get("healthy")) for line in lines if (update := json.loads(line).get("task_updated"))}
+
+    pod = {"id": "/pod", "scaling": {"instances": 0},
+           "containers": [container("a", "true"), container("b", "test -e /run/muster-dev/good")]}
+    with Cluster([pod], nodes=1, options=("--slow-acknowledgements",)):
+        run("wait", "--apps", "--seconds", LIMIT)
+        subprocess.Popen([MUSTER_DEV, "exec", "1", "--", PYTHON, "-c", SUBSCRIBE], stdout=open("/tmp/stream", "wb"))
+        until("the stream is there", lambda: pathlib.Path("/tmp/stream").stat().st_size > 0)
+        run("scale", "pod", 1)
+        running = ("TASK_RUNNING", "TASK_RUNNING")
+        until("both report their health", lambda: {("a", *running, True), ("b", *running, False)} <= updates())
+        assert ("a", "TASK_RUNNING", "TASK_STARTING", None) in updates(), updates()
+        equal(tasks("/pod")[0]["health"], "unhealthy", "the pod")
+        run("exec", 1, "--", "touch", "/run/muster-dev/good")
+        until("the pod is healthy", lambda: tasks("/pod")[0]["health"] == "healthy")
 
 
 def case_terminal():

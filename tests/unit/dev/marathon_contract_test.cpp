@@ -167,14 +167,13 @@ void emulate(Shapes& apps, Shapes& events) {
     for (const json::value& app : response.at("apps").as_array()) add_app(apps, app.as_object());
   };
   driver.add(kApps);
-  const std::string web = driver.run("/web", 1);
-  const std::string boxed = driver.run("/boxed", 1, "5a8baa1c-e5f3-41f1-a6b8-02fc00000002");
+  const TaskRef web = driver.run("/web");
+  const TaskRef boxed = driver.run("/boxed");
   collect();
   driver.update(boxed, MesosState::running, true);
   const auto check = [&](std::size_t number, std::optional<std::string> failure) {
     driver.advance(1);
-    driver.marathon.record_result({.app_id = "/web", .task_id = web, .check = number}, failure,
-                                  driver.now);
+    driver.marathon.record_result({.task = web, .check = number}, failure, driver.now);
     collect();
   };
   check(0, {});
@@ -183,13 +182,12 @@ void emulate(Shapes& apps, Shapes& events) {
   check(0, "503 Service Unavailable");
   check(0, {});
   driver.update(web, MesosState::killing);
+  driver.send("DELETE", "/v2/apps/web");
   driver.update(web, MesosState::killed);
-  driver.marathon.remove("/web", driver.now);
-  driver.marathon.expunge(web, driver.now);
   for (const std::string& event : driver.marathon.take_events()) stream += event;
   add_events(events, stream);
-  apps.add("info", normalize(json::parse(marathon_info("F-0000", "10.66.0.250:8080"))).as_object(),
-           {});
+  apps.add("info",
+           normalize(json::parse(marathon_info("F-0000", "10.66.0.250:8080", {}))).as_object(), {});
 }
 
 void check_shapes(const Shapes& real, const Shapes& emulated, std::size_t kinds) {

@@ -32,24 +32,24 @@ TEST_CASE("a new app is deployed once its task runs and its check has passed") {
   MarathonDriver driver;
   driver.add(kChecked);
   CHECK(driver.event_types() == Types{"deployment_info", "add_health_check_event",
-                                      "group_change_success", "deployment_step_success",
-                                      "deployment_info"});
-  const std::string task = driver.run("/shop/web", 1);
-  CHECK(driver.event_types() == Types{"instance_changed_event", "instance_changed_event",
-                                      "status_update_event", "instance_changed_event",
-                                      "status_update_event", "instance_changed_event"});
-  CHECK_FALSE(driver.marathon.healthy(task));
+                                      "deployment_step_success", "deployment_info",
+                                      "group_change_success", "instance_changed_event"});
+  const TaskRef task = driver.run("/shop/web");
+  CHECK(driver.event_types() == Types{"instance_changed_event", "status_update_event",
+                                      "instance_changed_event", "status_update_event",
+                                      "instance_changed_event"});
+  CHECK_FALSE(driver.healthy(task));
   CHECK(driver.marathon.due_checks(driver.now).empty());
   driver.advance(5);  // the first check runs within 5 s, regardless of the interval
   const auto jobs = driver.marathon.due_checks(driver.now);
   REQUIRE(jobs.size() == 1);
-  CHECK(jobs[0].task_id == task);
+  CHECK(jobs[0].task.task_id == task.task_id);
   CHECK(driver.marathon.due_checks(driver.now).empty());
-  CHECK_FALSE(driver.marathon.record_result(jobs[0], std::nullopt, driver.now));
+  driver.marathon.record_result(jobs[0], std::nullopt, driver.now);
   CHECK(driver.event_types() == Types{"instance_health_changed_event",
                                       "health_status_changed_event", "deployment_step_success",
                                       "deployment_success"});
-  CHECK(driver.marathon.healthy(task) == true);
+  CHECK(driver.healthy(task) == true);
   driver.advance(19);
   CHECK(driver.marathon.due_checks(driver.now).empty());
   driver.advance(1);
@@ -59,11 +59,11 @@ TEST_CASE("a new app is deployed once its task runs and its check has passed") {
 TEST_CASE("failures in the grace period leave an empty result, and later ones kill the task") {
   MarathonDriver driver;
   driver.add(kChecked);
-  const std::string task = driver.run("/shop/web", 1);
-  const Marathon::Job job{.app_id = "/shop/web", .task_id = task, .check = 0};
+  const TaskRef task = driver.run("/shop/web");
+  const CheckJob job{.task = task};
   driver.event_types();
   driver.advance(5);
-  CHECK_FALSE(driver.marathon.record_result(job, "503 Service Unavailable", driver.now));
+  driver.marathon.record_result(job, "503 Service Unavailable", driver.now);
   // Marathon reports the instance as unhealthy here, although no failure has been counted.
   CHECK(driver.event_types() == Types{"instance_health_changed_event"});
   json::object result = first_result(driver);
@@ -72,11 +72,13 @@ TEST_CASE("failures in the grace period leave an empty result, and later ones ki
   CHECK_FALSE(result.contains("lastFailure"));
 
   driver.advance(10);
-  CHECK_FALSE(driver.marathon.record_result(job, "503 Service Unavailable", driver.now));
+  driver.marathon.record_result(job, "503 Service Unavailable", driver.now);
   CHECK(driver.event_types() == Types{"failed_health_check_event"});
-  CHECK_FALSE(driver.marathon.record_result(job, "503 Service Unavailable", driver.now));
+  driver.marathon.record_result(job, "503 Service Unavailable", driver.now);
   driver.event_types();
-  CHECK(driver.marathon.record_result(job, "no answer", driver.now));  // maxConsecutiveFailures + 1
+  CHECK(driver.kills().empty());
+  driver.marathon.record_result(job, "no answer", driver.now);  // maxConsecutiveFailures + 1
+  CHECK(driver.kills() == Types{task.task_id});
   CHECK(driver.event_types() ==
         Types{"failed_health_check_event", "unhealthy_instance_kill_event"});
   CHECK(driver.last_event.find(R"("reason":"503 Service Unavailable")") != std::string::npos);
@@ -89,13 +91,13 @@ TEST_CASE("failures in the grace period leave an empty result, and later ones ki
 TEST_CASE("a new leader discards results, checks within 5 s, and grants no new grace period") {
   MarathonDriver driver;
   driver.add(kChecked);
-  const std::string task = driver.run("/shop/web", 1);
-  const Marathon::Job job{.app_id = "/shop/web", .task_id = task, .check = 0};
+  const TaskRef task = driver.run("/shop/web");
+  const CheckJob job{.task = task};
   driver.marathon.record_result(job, std::nullopt, driver.now);
   driver.advance(100);
   driver.marathon.due_checks(driver.now);
-  driver.marathon.discard_results(driver.now);
-  CHECK_FALSE(driver.marathon.healthy(task));
+  driver.marathon.elect(driver.now);
+  CHECK_FALSE(driver.healthy(task));
   CHECK(json::parse(marathon_apps(driver.marathon, true))
             .at("apps")
             .at(0)
@@ -113,9 +115,8 @@ TEST_CASE("a new leader discards results, checks within 5 s, and grants no new g
 TEST_CASE("a replacement task inherits its instance's ID and check results") {
   MarathonDriver driver;
   driver.add(kChecked);
-  const std::string first = driver.run("/shop/web", 1);
-  driver.marathon.record_result({.app_id = "/shop/web", .task_id = first, .check = 0}, std::nullopt,
-                                driver.now);
+  const TaskRef first = driver.run("/shop/web");
+  driver.marathon.record_result({.task = first}, std::nullopt, driver.now);
   driver.advance(1);
   driver.update(first, MesosState::failed);
   const json::value after_failure = json::parse(marathon_apps(driver.marathon, true));
@@ -124,52 +125,48 @@ TEST_CASE("a replacement task inherits its instance's ID and check results") {
   CHECK(task.at("ports").as_array().empty());
   CHECK_FALSE(task.contains("startedAt"));
   CHECK_FALSE(task.contains("version"));
-  const std::string second = driver.run("/shop/web", 2);
-  CHECK(instance_id(second) == instance_id(first));
+  const TaskRef second = driver.run("/shop/web");
+  CHECK(second.instance_id == first.instance_id);
   CHECK(first_result(driver).at("alive") == true);  // inherited
-  CHECK_FALSE(driver.marathon.healthy(second));     // ignores inherited results
+  CHECK_FALSE(driver.healthy(second));              // ignores inherited results
   // A late result for the previous task is ignored.
-  CHECK_FALSE(driver.marathon.record_result({.app_id = "/shop/web", .task_id = first, .check = 0},
-                                            "late", driver.now));
+  driver.marathon.record_result({.task = first}, "late", driver.now);
   CHECK(first_result(driver).at("consecutiveFailures") == 0);
 }
 
 TEST_CASE("scaling creates an app version with its own check schedule") {
   MarathonDriver driver;
   driver.add(kChecked);
-  driver.run("/shop/web", 1);
+  driver.run("/shop/web");
   driver.advance(7);
   CHECK(driver.marathon.due_checks(driver.now).size() == 1);
-  const std::string version = driver.marathon.scale("/shop/web", 2, driver.now);
-  CHECK(version == marathon_time(driver.now));
-  CHECK(driver.marathon.scale("/shop/web", 2, driver.now) == version);
-  const std::string second = driver.run("/shop/web", 1, "5a8baa1c-e5f3-41f1-a6b8-02fc00000002");
+  driver.send("PUT", "/v2/apps/shop/web?force=true", R"({"instances": 2})");
+  CHECK(driver.marathon.find_app("/shop/web")->app().version == marathon_time(driver.now));
+  const TaskRef second = driver.run("/shop/web");
   driver.advance(5);
   const auto jobs = driver.marathon.due_checks(driver.now);
   REQUIRE(jobs.size() == 1);
-  CHECK(jobs[0].task_id == second);
+  CHECK(jobs[0].task.task_id == second.task_id);
 }
 
-TEST_CASE("a removed app remains until its last instance is expunged") {
+TEST_CASE("a deleted app disappears at once, and its deployment ends with its last task") {
   MarathonDriver driver;
   driver.add(kChecked);
-  const std::string task = driver.run("/shop/web", 1);
+  const TaskRef task = driver.run("/shop/web");
   driver.event_types();
-  driver.marathon.remove("/shop/web", driver.now);
+  CHECK(driver.send("DELETE", "/v2/apps/shop/web?force=true").status == 200);
+  CHECK(driver.send("GET", "/v2/apps/shop/web").status == 404);
+  CHECK(driver.kills() == Types{task.task_id});
   CHECK(driver.event_types() == Types{"deployment_failed", "deployment_info",
-                                      "remove_health_check_event", "group_change_success"});
+                                      "remove_health_check_event", "group_change_success",
+                                      "instance_changed_event"});
   driver.advance(60);
   CHECK(driver.marathon.due_checks(driver.now).empty());
   driver.update(task, MesosState::killed);
-  driver.event_types();
-  CHECK(driver.marathon.apps().size() == 1);
-  driver.marathon.expunge(task, driver.now);
-  CHECK(driver.event_types() ==
-        Types{"app_terminated_event", "deployment_step_success", "deployment_success"});
-  CHECK(driver.marathon.apps().empty());
-  driver.update(task, MesosState::killed);  // ignored
-  driver.add(kChecked);
-  driver.marathon.remove("/shop/web", driver.now);  // removed immediately, as it has no instances
+  CHECK(driver.event_types() == Types{"status_update_event", "instance_changed_event",
+                                      "app_terminated_event", "deployment_step_success",
+                                      "deployment_success"});
+  driver.advance(1);
   CHECK(driver.marathon.apps().empty());
 }
 
@@ -190,7 +187,7 @@ TEST_CASE("unique service ports are assigned starting at 10000") {
 TEST_CASE("the emulator serves Marathon's API routes, event filters and authentication") {
   MarathonDriver driver;
   driver.add(kChecked);
-  driver.run("/shop/web", 1);
+  driver.run("/shop/web");
   MarathonIdentity identity{.framework_id = "F-0000", .leader = "h:8080", .credentials = ""};
   const auto get = [&](const std::string& target, std::optional<std::string> accept = {},
                        std::optional<std::string> authorization = {}) {
@@ -200,7 +197,7 @@ TEST_CASE("the emulator serves Marathon's API routes, event filters and authenti
                               .accept = std::move(accept),
                               .body = "",
                               .authorization = std::move(authorization)},
-                             driver.marathon, identity);
+                             driver.marathon, identity, driver.now);
   };
   CHECK(get("/ping").body == "pong\n");
   CHECK(json::parse(get("/v2/leader").body).at("leader") == "h:8080");

@@ -222,18 +222,6 @@ TEST_CASE("task ids are Marathon's") {
   CHECK(task_id("/a/b", "0ef7", 1) == "a_b.instance-0ef7._app.1");
 }
 
-TEST_CASE("the launch delay grows with each failure, has a limit and starts anew") {
-  App app = app_of(R"({"id": "/a", "cmd": "x", "backoffSeconds": 1, "backoffFactor": 2,
-    "maxLaunchDelaySeconds": 5})");
-  Backoff backoff{app};
-  CHECK(backoff.failed() == 1);
-  CHECK(backoff.failed() == 2);
-  CHECK(backoff.failed() == 4);
-  CHECK(backoff.failed() == 5);
-  backoff.succeeded();
-  CHECK(backoff.failed() == 1);
-}
-
 TEST_CASE("health is reported as Mesos' checker does") {
   AppHealthCheck check;
   check.grace_period_seconds = 10;

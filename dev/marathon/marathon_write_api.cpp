@@ -1,0 +1,185 @@
+#include "dev/marathon/marathon_write_api.hpp"
+
+#include <array>
+#include <utility>
+
+#include <boost/json/parse.hpp>
+#include <boost/json/serialize.hpp>
+
+#include "dev/apps/app_validation.hpp"
+#include "dev/json_writer.hpp"
+#include "dev/marathon/marathon_json.hpp"
+
+namespace muster::dev {
+
+namespace json = boost::json;
+
+namespace {
+
+/// An update that sets one field of such a pair removes the other.
+constexpr std::array<std::pair<std::string_view, std::string_view>, 3> kAlternativeFields{
+    {{"cmd", "args"}, {"ports", "portDefinitions"}, {"ipAddress", "networks"}}};
+
+/// Returns the current definition with the top-level fields of `update`.
+json::object merged_definition(const App& current, const json::object& update) {
+  json::object merged = json::parse(current.source.json).as_object();
+  merged["instances"] = current.instances;
+  for (const auto& [first, second] : kAlternativeFields) {
+    if (update.contains(first)) merged.erase(second);
+    if (update.contains(second)) merged.erase(first);
+  }
+  for (const auto& field : update) {
+    if (!field.value().is_null()) merged[field.key()] = field.value();
+  }
+  return merged;
+}
+
+ApiResponse invalid_response(int status, const std::string& path, const std::string& error) {
+  const Rejection rejection{.status = status,
+                            .message = status == 400 ? "Invalid JSON" : "Object is not valid",
+                            .violations = {{path, error}}};
+  return json_response(status, rejection_json(rejection));
+}
+
+ApiResponse conflict_response(const Conflict& conflict) {
+  JsonWriter out;
+  out.begin_object().text("message", kLockedMessage).begin_array("deployments");
+  out.begin_object().text("id", conflict.deployment_id).end_object().end_array();
+  return json_response(409, std::move(out.end_object()).str());
+}
+
+/// An empty `body` stands for the usual one, which names the deployment and the version.
+ApiResponse change_response(const ChangeResult& change, int status, std::string body = {}) {
+  if (!change) return conflict_response(change.error());
+  if (body.empty()) {
+    JsonWriter out;
+    out.begin_object().text("deploymentId", change->deployment_id).text("version", change->version);
+    body = std::move(out.end_object()).str();
+  }
+  ApiResponse response = json_response(status, std::move(body));
+  response.headers.emplace_back("Marathon-Deployment-Id", change->deployment_id);
+  response.delivery.delay_ms = kStoreMilliseconds;  // so that the client can read its own change
+  return response;
+}
+
+/// Handles one request.
+class WriteRequest {
+ public:
+  WriteRequest(const ApiRequest& request, Marathon& marathon, bool stand_ins, WallTime now)
+      : request_{request},
+        marathon_{marathon},
+        stand_ins_{stand_ins},
+        path_{path_of(request.target)},
+        is_pod_{path_.starts_with("/v2/pods")},
+        change_{.now = now,
+                .force = query_value(request.target, "force") == "true",
+                .client = request.peer} {}
+
+  ApiResponse respond() {
+    constexpr std::string_view kDeployments = "/v2/deployments/";
+    constexpr std::string_view kRestart = "/restart";
+    const std::string& method = request_.method;
+    if (method == "DELETE" && path_.starts_with(kDeployments)) {
+      return cancel(path_.substr(kDeployments.size()));
+    }
+    const std::string collection = is_pod_ ? "/v2/pods" : "/v2/apps";
+    if (method == "POST" && path_ == collection) return put("");
+    if (path_.starts_with(collection + "/")) {
+      const std::string id = path_.substr(collection.size());
+      if (method == "PUT") return put(id);
+      if (method == "DELETE") return remove(id);
+      if (method == "POST" && !is_pod_ && id.ends_with(kRestart)) {
+        return restart(id.substr(0, id.size() - kRestart.size()));
+      }
+    }
+    return message_response(405, "muster-dev's Marathon does not support " + method + " " + path_ +
+                                     "; see docs/development-cluster.md");
+  }
+
+ private:
+  /// Returns null unless the ID belongs to the requested collection.
+  const AppRecord* find(const std::string& id) const {
+    const AppRecord* record = marathon_.find_app(id);
+    return record != nullptr && record->app().containers.empty() != is_pod_ ? record : nullptr;
+  }
+
+  /// `id` is empty for a POST, which only creates.
+  Result<App, ApiResponse> read_definition(const std::string& id) const {
+    json::error_code error;
+    json::value body = json::parse(request_.body, error);
+    if (error || !body.is_object()) return invalid_response(400, "/", "expected a JSON object");
+    const AppRecord* record = find(id);
+    // An app from a file may break Marathon's rules, and can still be scaled.
+    const bool is_scaling = record != nullptr && body.get_object().size() == 1 &&
+                            body.get_object().contains("instances");
+    if (record != nullptr && !is_pod_ && query_value(request_.target, "partialUpdate") != "false") {
+      body = merged_definition(record->app(), body.get_object());
+    }
+    if (!id.empty()) body.get_object()["id"] = id;
+    body.get_object().erase("version");
+    if (const auto rejection = is_scaling ? std::nullopt : marathon_rejection(body)) {
+      return json_response(rejection->status, rejection_json(*rejection));
+    }
+    auto file = parse_apps(json::serialize(body), stand_ins_, Typos::ignore);
+    if (!file) return invalid_response(422, file.error().where, file.error().what);
+    App& app = file->apps.front();
+    if (file->apps.size() > 1 || app.containers.empty() == is_pod_ ||
+        (!id.empty() && app.id != id)) {
+      return invalid_response(422, "/", is_pod_ ? "expected one pod" : "expected one app");
+    }
+    return std::move(app);
+  }
+
+  ApiResponse put(const std::string& path_id) {
+    auto app = read_definition(path_id);
+    if (!app) return app.error();
+    const std::string id = app->id;
+    const bool exists = marathon_.find_app(id) != nullptr;
+    if (exists && (path_id.empty() || find(id) == nullptr)) {
+      return message_response(409, "An app with id [" + id + "] already exists.");
+    }
+    change_.uri = path_;
+    const ChangeResult change = marathon_.put(std::move(*app), change_);
+    const int status = exists ? 200 : 201;
+    if (!change || (!is_pod_ && !path_id.empty())) return change_response(change, status);
+    const AppRecord& record = *marathon_.find_app(id);
+    return change_response(change, status,
+                           is_pod_ ? marathon_pod(record.app()) : marathon_created_app(record));
+  }
+
+  ApiResponse restart(const std::string& id) {
+    if (find(id) == nullptr) return not_found_response(id, is_pod_);
+    return change_response(marathon_.restart(id, change_), 200);
+  }
+
+  ApiResponse remove(const std::string& id) {
+    if (find(id) == nullptr) return not_found_response(id, is_pod_);
+    if (is_pod_) change_.uri = path_;
+    return change_response(marathon_.remove(id, change_), is_pod_ ? 202 : 200);
+  }
+
+  ApiResponse cancel(const std::string& deployment_id) {
+    if (change_.force) {
+      if (marathon_.stop_deployment(deployment_id, change_.now)) return {.status = 202};
+    } else if (const auto rollback = marathon_.roll_back(deployment_id, change_.now)) {
+      return change_response(*rollback, 200);
+    }
+    return message_response(404, "DeploymentPlan " + deployment_id + " does not exist");
+  }
+
+  const ApiRequest& request_;
+  Marathon& marathon_;
+  bool stand_ins_;
+  std::string path_;
+  bool is_pod_;
+  ChangeRequest change_;
+};
+
+}  // namespace
+
+ApiResponse marathon_write_response(const ApiRequest& request, Marathon& marathon,
+                                    const MarathonIdentity& identity, WallTime now) {
+  return WriteRequest{request, marathon, identity.stand_ins, now}.respond();
+}
+
+}  // namespace muster::dev
