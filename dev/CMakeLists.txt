@@ -14,7 +14,7 @@ muster_library(dev::core
     mesos/master_api.cpp mesos/master_faults.cpp mesos/master_json_parts.cpp mesos/master_json_v0.cpp mesos/master_json_v1.cpp mesos/master_state.cpp merge_toml.cpp
     cluster/network_plan.cpp cluster/overlay_networks.cpp apps/port_pool.cpp apps/task_environment.cpp apps/task_plan.cpp terminal.cpp
     apps/app_pods.cpp apps/task_group.cpp
-    apps/app_recovery.cpp apps/app_validation.cpp apps/label_order.cpp
+    apps/app_recovery.cpp apps/app_validation.cpp apps/label_order.cpp marathon/marathon_pod_json.cpp
   DEPENDS muster::base muster::dns::core Boost::json Boost::url OpenSSL::Crypto)
 
 muster_library(dev::io

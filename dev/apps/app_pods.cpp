@@ -4,6 +4,7 @@
 
 #include "base/text.hpp"
 #include "dev/apps/app_fields.hpp"
+#include "dev/apps/app_recovery.hpp"
 
 namespace muster::dev {
 
@@ -177,10 +178,12 @@ std::string template_field(const JsonPlace& place) {
 
 void read_pod(const JsonPlace& pod, bool stand_ins, App& into) {
   pod.only({"id", "containers", "networks", "scaling", "environment", "version", "labels",
-            "executorResources", "role"},
-           {"user", "secrets", "volumes", "scheduling", "linuxInfo", "legacySharedCgroups"});
+            "executorResources", "role", "scheduling"},
+           {"user", "secrets", "volumes", "linuxInfo", "legacySharedCgroups"});
   read_network(pod, into);
   pod.read_if_valid("labels", [&](const JsonPlace& labels) { into.labels = labels_field(labels); });
+  pod.read_if_valid("scheduling",
+                    [&](const JsonPlace& scheduling) { read_pod_scheduling(scheduling, into); });
   pod.read_if_valid("executorResources", [&](const JsonPlace& resources) {
     into.executor_resources = read_executor_resources(resources);
   });

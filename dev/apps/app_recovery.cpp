@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <optional>
 
+#include "dev/apps/app_fields.hpp"
+
 namespace muster::dev {
 namespace {
 
@@ -51,6 +53,23 @@ void read_upgrade_strategy(const JsonPlace& strategy, App& into) {
   }
 }
 
+void read_kill_selection(const JsonPlace& parent, App& into) {
+  if (const auto selection = parent.find_filled("killSelection")) {
+    into.kills_oldest_first =
+        selection->one_of({"YOUNGEST_FIRST", "OLDEST_FIRST"}) == "OLDEST_FIRST";
+  }
+}
+
+void read_pod_backoff(const JsonPlace& backoff, App& into) {
+  if (const auto field = backoff.find("backoff"))
+    into.backoff_seconds = field->number(0, kMaxSeconds);
+  if (const auto field = backoff.find("backoffFactor"))
+    into.backoff_factor = field->number(1, 1000);
+  if (const auto field = backoff.find("maxLaunchDelay")) {
+    into.max_launch_delay_seconds = field->number(0, kMaxSeconds);
+  }
+}
+
 }  // namespace
 
 void read_recovery(const JsonPlace& app, App& into) {
@@ -68,10 +87,17 @@ void read_recovery(const JsonPlace& app, App& into) {
   if (const auto strategy = app.find_filled("upgradeStrategy")) {
     read_upgrade_strategy(*strategy, into);
   }
-  if (const auto selection = app.find_filled("killSelection")) {
-    into.kills_oldest_first =
-        selection->one_of({"YOUNGEST_FIRST", "OLDEST_FIRST"}) == "OLDEST_FIRST";
+  read_kill_selection(app, into);
+}
+
+void read_pod_scheduling(const JsonPlace& scheduling, App& into) {
+  scheduling.only({"backoff", "upgrade", "killSelection", "unreachableStrategy"}, {"placement"});
+  if (const auto backoff = scheduling.find("backoff")) read_pod_backoff(*backoff, into);
+  if (const auto upgrade = scheduling.find("upgrade")) read_upgrade_strategy(*upgrade, into);
+  if (const auto strategy = scheduling.find_filled("unreachableStrategy")) {
+    read_unreachable_strategy(*strategy, into);
   }
+  read_kill_selection(scheduling, into);
 }
 
 }  // namespace muster::dev

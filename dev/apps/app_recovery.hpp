@@ -9,4 +9,7 @@ namespace muster::dev {
 /// `unreachableStrategy` and `killSelection`. Throws AppFault.
 void read_recovery(const JsonPlace& app, App& into);
 
+/// Reads the same settings, and the backoff, from a pod's field `scheduling`. Throws AppFault.
+void read_pod_scheduling(const JsonPlace& scheduling, App& into);
+
 }  // namespace muster::dev

@@ -198,7 +198,7 @@ Cni::Container Launcher::container_of(const App& app, const Task& task) {
   return {.id = task.container_id,
           .networks = std::move(networks),
           .sandbox = path_of(task.container),
-          .labels = app.network_labels};
+          .labels = std::move(info.network_labels)};
 }
 
 std::string Launcher::attach(const App& app, Task& task) {

@@ -1,6 +1,3 @@
-#include <boost/json/parse.hpp>
-#include <boost/json/serialize.hpp>
-
 #include "dev/json_writer.hpp"
 #include "dev/marathon/marathon_json.hpp"
 #include "dev/marathon/marathon_json_parts.hpp"
@@ -67,14 +64,6 @@ std::string marathon_deployments(const Marathon& marathon) {
     if (record.deployment && record.app().id_template.empty()) deployment_status(out, record);
   }
   return std::move(out.end_array()).str();
-}
-
-std::string marathon_pod(const App& pod) {
-  boost::json::object definition = boost::json::parse(pod.source.json).as_object();
-  definition["id"] = pod.id;
-  definition["version"] = pod.version;
-  definition["scaling"] = {{"kind", "fixed"}, {"instances", pod.instances}};
-  return boost::json::serialize(definition);
 }
 
 std::string marathon_pods(const Marathon& marathon) {

@@ -27,7 +27,7 @@ std::string marathon_created_app(const AppRecord&);
 std::string marathon_definition(const AppVersion&);
 /// GET /v2/deployments.
 std::string marathon_deployments(const Marathon&);
-/// GET /v2/pods/{id}: the definition as it was sent, without Marathon's defaults.
+/// GET /v2/pods/{id}: the definition with Marathon's defaults filled in.
 std::string marathon_pod(const App& pod);
 /// GET /v2/pods.
 std::string marathon_pods(const Marathon&);

@@ -13,7 +13,8 @@ OTHER_SCHEDULER = {"discoveryInfo": False, "taskId": "job-{n}-{uuid}"}
 
 def container(name, port, endpoint):
     return {"name": name, "exec": {"command": {"shell": f"exec muster-dev serve --http {port} --text {name}"}},
-            "endpoints": [{"name": name, "protocol": ["tcp"], **endpoint}], "labels": {f"vip_port_{port}": f"tcp://{name}:80"}}
+            "endpoints": [{"name": name, "protocol": ["tcp"], **endpoint}], "labels": {f"vip_port_{port}": f"tcp://{name}:80"},
+            "healthCheck": {"tcp": {"endpoint": name}, "delaySeconds": 0, "intervalSeconds": 1}}
 
 
 DEFINITIONS = [
@@ -23,6 +24,8 @@ DEFINITIONS = [
     {"id": "/shop", "scaling": {"instances": 0}, "networks": [{"mode": "container/bridge"}],
      "containers": [container("api", 8080, {"containerPort": 8080, "hostPort": 0}),
                     container("admin", 8081, {"containerPort": 8081, "hostPort": 0})]},
+    {"id": "/docker", "cmd": "exec muster-dev serve --http 80 --text docker", "networks": [{"mode": "container", "name": "dcos"}],
+     "container": {"type": "DOCKER", "docker": {"image": "app"}, "portMappings": [{"containerPort": 80, "labels": {"VIP_0": "/docker:80"}}]}},
     {"id": "/plain", "cmd": "exec muster-dev serve --http $PORT0 --text plain", "musterDev": OTHER_SCHEDULER,
      "labels": {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "plain.example.org"}},
     {"id": "/claim", "cmd": "exec sleep infinity",
@@ -46,6 +49,11 @@ def address_vips(cluster):
 
 def test_vip_port_label_selects_the_containers_own_address(cluster):
     wait_until(lambda: responds_everywhere(cluster, "own"))
+
+
+def test_docker_task_is_served_at_its_overlay_address(cluster):
+    wait_until(lambda: responds_everywhere(cluster, "docker"))
+    assert cluster.get(1, "/v1/tasks?app=docker")[0]["ports"][0]["endpoints"][0].startswith("9.0.")
 
 
 def test_each_container_of_a_pod_has_its_vip(cluster):

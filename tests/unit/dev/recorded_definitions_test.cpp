@@ -16,7 +16,6 @@
 #include "dev/apps/task_group.hpp"
 #include "dev/cluster/overlay_networks.hpp"
 #include "dev/json_writer.hpp"
-#include "dev/marathon/marathon_json.hpp"
 #include "tests/support/histories.hpp"
 #include "tests/support/source_dir.hpp"
 #include "tests/unit/dev/life.hpp"
@@ -42,10 +41,6 @@ const std::vector<KnownDifference>& known_differences() {
       {"Starting pods",
        R"(task .*\.statuses\.0\.container_status\.network_infos\..*)",
        {"pod-host", "pod-overlay", "pod-task-labels"}},
-      {"Pod definitions",
-       "pod",
-       {"fixture-customvip", "fixture-pod-with-endpoint", "pod-bridge", "pod-host", "pod-overlay",
-        "pod-overlay-labels", "pod-protocol-http", "pod-task-labels", "pod-two-checks"}},
       {"Offered resources", "launch", {"fixture-gestalt-framework-data-0"}}};
   return differences;
 }
@@ -108,8 +103,10 @@ std::string text(const json::value& value, std::string_view pointer) {
 
 // ---- Verdicts -----------------------------------------------------------------------------------
 
+constexpr int kCreated = 201;
+
 /// Marathon lists the details in an arbitrary order.
-void add_rejection(Facts& facts, const std::string& path, std::int64_t status, json::value body) {
+void add_verdict(Facts& facts, const std::string& path, std::int64_t status, json::value body) {
   facts[path + ".status"] = std::to_string(status);
   if (json::value* details = body.as_object().if_contains("details")) {
     std::ranges::sort(details->as_array(), {},
@@ -120,17 +117,25 @@ void add_rejection(Facts& facts, const std::string& path, std::int64_t status, j
 
 void add_verdicts(Facts& real, Facts& emulated, const std::string& path, const json::value& sent,
                   const json::value& response) {
-  if (const json::value* body = response.as_object().if_contains("body")) {
-    add_rejection(real, path, response.at("status").as_int64(), *body);
-  }
-  if (const auto rejection = marathon_rejection(sent)) {
-    add_rejection(emulated, path, rejection->status, json::parse(rejection_json(*rejection)));
+  const json::value* body = response.as_object().if_contains("body");
+  add_verdict(real, path, response.at("status").as_int64(),
+              body == nullptr ? json::object{} : *body);
+  const std::string url = text(response, "/url");
+  if (url != "/v2/groups") {
+    const ApiResponse own = MarathonDriver{}.send("POST", url, json::serialize(sent));
+    add_verdict(emulated, path, own.status,
+                own.status == kCreated ? json::object{} : json::parse(own.body));
+  } else if (const auto rejection = marathon_rejection(sent)) {
+    add_verdict(emulated, path, rejection->status, json::parse(rejection_json(*rejection)));
+  } else {
+    add_verdict(emulated, path, kCreated, json::object{});
   }
 }
 
 // ---- Normalized definitions ---------------------------------------------------------------------
 
-/// Adds an app without its state. A service port that `sent` lacks depends on the other apps.
+/// Adds an app or a pod without its state. A service port that `sent` lacks depends on the other
+/// apps.
 void add_app(Facts& facts, json::object app, const std::string& sent) {
   for (const char* key : {"tasks", "tasksStaged", "tasksRunning", "tasksHealthy", "tasksUnhealthy",
                           "deployments", "readinessCheckResults"}) {
@@ -231,17 +236,14 @@ void add_deployment(Facts& real, Facts& emulated, const json::value& recording) 
   const auto file = parse_apps(sent);
   REQUIRE_MESSAGE(file.has_value(), file.error().what);
   for (const json::value& definition : recording.at("normalized").as_array()) {
-    if (definition.as_object().contains("containers")) {
-      real["pod"] = "normalized";
-    } else {
-      add_app(real, definition.as_object(), sent);
-    }
+    add_app(real, definition.as_object(), sent);
   }
   MarathonDriver driver;
   driver.add(sent);
-  const json::value listed = json::parse(marathon_apps(driver.marathon, false));
-  for (const json::value& app : listed.at("apps").as_array())
-    add_app(emulated, app.as_object(), sent);
+  const json::value apps = json::parse(driver.send("GET", "/v2/apps").body).at("apps");
+  const json::value pods = json::parse(driver.send("GET", "/v2/pods").body);
+  for (const json::value& app : apps.as_array()) add_app(emulated, app.as_object(), sent);
+  for (const json::value& pod : pods.as_array()) add_app(emulated, pod.as_object(), sent);
   for (const App& app : file->apps) {
     const json::array tasks = first_instance(app, recording.at("tasks").as_array());
     const json::value state = run_instance(app, first_offered_port(tasks));

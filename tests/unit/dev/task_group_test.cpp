@@ -84,3 +84,18 @@ TEST_CASE("a pod's endpoint is forwarded over TCP unless it names UDP") {
   CHECK(forwards[0].protocol == "tcp");
   CHECK(forwards[1].protocol == "tcp");
 }
+
+TEST_CASE("a pod's scheduling has the effect of the corresponding fields of an app") {
+  const App pod = parse_apps(R"({"id": "/p", "containers": [{"name": "c"}], "scheduling": {
+    "backoff": {"backoff": 2, "backoffFactor": 3, "maxLaunchDelay": 4},
+    "upgrade": {"minimumHealthCapacity": 0.5, "maximumOverCapacity": 0},
+    "killSelection": "OLDEST_FIRST", "unreachableStrategy": "disabled"}})")
+                      ->apps.at(0);
+  CHECK(pod.backoff_seconds == 2);
+  CHECK(pod.backoff_factor == 3);
+  CHECK(pod.max_launch_delay_seconds == 4);
+  CHECK(pod.minimum_health_capacity == 0.5);
+  CHECK(pod.maximum_over_capacity == 0);
+  CHECK(pod.kills_oldest_first);
+  CHECK_FALSE(pod.replaces_unreachable);
+}
