@@ -40,13 +40,14 @@ TEST_CASE("HAProxy's file access follows its user's permissions") {
 }
 
 TEST_CASE("HAProxy can read only its dedicated directories among muster's") {
-  const HaproxyPermissions reach = permissions_of(HaproxyUser{1, {1}}, "/var/lib/muster/edge");
+  // No installation has these directories. The permissions of existing files would apply, too.
+  const HaproxyPermissions reach = permissions_of(HaproxyUser{1, {1}}, "/var/lib/muster/unused");
   CHECK(!reach.can_change_user);
   CHECK(!reach.can_read("/etc/muster/edge.d/503.http"));
   CHECK(!reach.can_read("/etc//muster/"));
   CHECK(!reach.can_read("/var/lib/muster/state"));
-  CHECK(reach.can_read("/var/lib/muster/edge/apps.map"));
-  CHECK(reach.can_read("/var/lib/muster-edge/crt-list"));
+  CHECK(reach.can_read("/var/lib/muster/unused/apps.map"));
+  CHECK(reach.can_read("/var/lib/muster-unused/crt-list"));
   CHECK(reach.can_read("/a/path/of/a/url"));
   CHECK(!reach.can_create("/no/such/folder/admin.sock"));
 }
