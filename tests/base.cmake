@@ -11,3 +11,4 @@ if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
 endif()
 
 muster_script_test("layers: includes follow the architecture" LABELS unit COMMAND ../tools/check_layers.py ${PROJECT_SOURCE_DIR})
+muster_pytest("testkit: the API client fails if the daemon does not respond" e2e/testkit_api_test.py)

@@ -8,13 +8,11 @@ import socket
 import pytest
 
 from testkit import LIMIT, MUSTER, require_ipv6, require_programs, skip, wait_until
-from testkit.daemon import API
 from testkit.logs import watch_log
 from testkit.overlay import Overlay, network_config
 from testkit.programs import SOURCE
 from testkit.routing import (BGP_CONFIG, CLIENT, MASTER_CONFIG, NODE_AS, PRIVATE_PREFIX, PRIVATE_RANGE, ROUTER, ROUTER_AS, VIP_RANGE, bird, birdc,
                              documented_file, make_router, next_hops, router_master)
-from testkit.web import fetch
 
 CLIENT6, NODE6, PORT = "2001:db8::2", "fd71::1", 8080
 SUBNET = "10.128.1.0/24"
@@ -90,8 +88,7 @@ def wait_for_traffic(site):
 
 def wait_for_monitored_session(node, peer):
     __tracebackhide__ = True
-    with node.entered():
-        wait_until(lambda: f'muster_bgp_session_up{{peer="{peer}"}} 1' in (fetch(API + "/metrics") or ""), "the daemon sees the session", interval=0.5)
+    wait_until(lambda: node.api.metric(f'muster_bgp_session_up{{peer="{peer}"}}') == 1, "the daemon sees the session", interval=0.5)
 
 
 @pytest.mark.parametrize("router", [bird_router, frr_router])

@@ -7,11 +7,9 @@ import time
 import pytest
 
 from testkit import line_mentions, mentions, require_programs, wait_until
-from testkit.daemon import API
 from testkit.overlay import Overlay
 from testkit.routing import (BGP_CONFIG, CLIENT, MASTER_CONFIG, ROUTER, VIP_RANGE, bird, birdc, connect_through, documented_file, make_router,
                              next_hops, node_bird, router_master, vip_address)
-from testkit.web import fetch
 
 PORT = 8080
 CONFIG = f'{BGP_CONFIG}[[vip]]\nname = "web:80"\nbackends = ["10.71.0.2:{PORT}"]\n'
@@ -56,14 +54,8 @@ def wait_until_served_by(site, *nodes):
     assert all(connect_through(site.client, site.vip, 80, [site.listener]) for _ in range(20))
 
 
-def metric(node, series):
-    with node.entered():
-        lines = (fetch(API + "/metrics") or "").splitlines()
-    return next((float(line.split()[1]) for line in lines if line.startswith(series + " ")), None)
-
-
 def problem(node):
-    return next((one["text"] for one in node.get("/v1/status").get("problems", []) if one["kind"] == "bgp"), "")
+    return node.api.problems().get("bgp", "")
 
 
 def received_withdrawals(site):
@@ -82,7 +74,7 @@ def test_short_restart_withdraws_nothing(site, node, stop):
         getattr(node, stop)()
         assert all(connect_through(site.client, site.vip, 80, [site.listener]) for _ in range(20))
         node.start()
-        wait_until(lambda: metric(node, VIPS_OFFERED) == 1, "the new daemon renews the lease")
+        wait_until(lambda: node.api.metric(VIPS_OFFERED) == 1, "the new daemon renews the lease")
         return [received_withdrawals(site) - before] if time.monotonic() - began < SHORT_RESTART_SECONDS else None
 
     assert wait_until(restart, "the daemon restarts in time") == [0]
@@ -106,7 +98,7 @@ def test_cleanup_withdraws_and_a_node_without_state_does_not_announce(site, node
     node.config_path.write_text(original.partition("[gossip]")[0].replace(str(node.directory), "") + MASTER_CONFIG.replace("5050", "5059"))
     try:
         node.start()
-        wait_until(lambda: metric(node, VIPS_OFFERED) == 0, "the daemon has considered the lease")
+        wait_until(lambda: node.api.metric(VIPS_OFFERED) == 0, "the daemon has considered the lease")
         assert "lo:muster" not in node.ip("address")
     finally:
         node.stop()
@@ -119,7 +111,7 @@ def test_disabled_forwarding_withdraws_and_is_reported(site, node, setting, caus
     try:
         wait_until_served_by(site, site.nodes[1])
         wait_until(lambda: mentions(problem(node), cause), "the cause is reported", interval=0.5)
-        assert metric(node, VIPS_OFFERED) == 0
+        assert node.api.metric(VIPS_OFFERED) == 0
     finally:
         node.sysctl(setting, 1)
     wait_until_served_by(site, *site.nodes)
@@ -136,20 +128,20 @@ def test_outdated_range_of_bird_is_withdrawn_and_reported(site, node):
         checked = node.muster("check")
         assert checked.returncode == 1 and line_mentions(checked.stdout, "BIRD", VIP_RANGE, new_range), checked.stdout
         wait_until(lambda: mentions(problem(node), VIP_RANGE, new_range), "the cause is reported", interval=0.5)
-        assert metric(node, VIPS_OFFERED) == 0
+        assert node.api.metric(VIPS_OFFERED) == 0
     finally:
         node.stop()
         node.config_path.write_text(original)
 
 
 def test_dead_bird_is_reported(site, node):
-    wait_until(lambda: metric(node, SESSION_UP) == 1, "the session is up", interval=0.5)
+    wait_until(lambda: node.api.metric(SESSION_UP) == 1, "the session is up", interval=0.5)
     node.bird.send_signal(signal.SIGTERM)
     wait_until_served_by(site, site.nodes[1])
     wait_until(lambda: mentions(problem(node), ROUTER, "systemctl status bird"), "BIRD is reported", interval=0.5)
-    assert (metric(node, SESSION_UP), metric(node, 'muster_problem{kind="bgp"}'), node.muster("status").returncode) == (0, 1, PROBLEM)
+    assert (node.api.metric(SESSION_UP), node.api.metric('muster_problem{kind="bgp"}'), node.muster("status").returncode) == (0, 1, PROBLEM)
     with node_bird(node, "--vips"):
-        wait_until(lambda: not problem(node) and metric(node, SESSION_UP) == 1, "the problem is resolved", interval=0.5)
+        wait_until(lambda: not problem(node) and node.api.metric(SESSION_UP) == 1, "the problem is resolved", interval=0.5)
 
 
 def test_peer_that_accepts_connections_but_does_not_respond_is_down(site, node):
@@ -166,9 +158,9 @@ def test_peer_that_accepts_connections_but_does_not_respond_is_down(site, node):
             connection.sendall(b"open")
             node.config_path.write_text(original.replace(f'peers = ["{ROUTER}"', f'peers = ["{silent}", "{ROUTER}"'))
             node.reload()
-            wait_until(lambda: (metric(node, SESSION_UP), metric(node, series)) == (1, 0), "only the silent peer is down", interval=0.5)
+            wait_until(lambda: (node.api.metric(SESSION_UP), node.api.metric(series)) == (1, 0), "only the silent peer is down", interval=0.5)
         finally:
             site.switch.sh("nft delete table ip silent")
             node.config_path.write_text(original)
             node.reload()
-    wait_until(lambda: metric(node, series) is None, "the removed peer has no metric", interval=0.5)
+    wait_until(lambda: node.api.metric(series) is None, "the removed peer has no metric", interval=0.5)

@@ -6,7 +6,8 @@ import socket
 import pytest
 
 from testkit import MUSTER, line_mentions, mentions, mesos, require_programs, run, wait_until
-from testkit.daemon import API, Daemon
+from testkit.api import API
+from testkit.daemon import Daemon
 from testkit.web import request
 
 UNREACHABLE_MASTER = "127.0.0.1:1"

@@ -6,13 +6,11 @@ import time
 
 import pytest
 
-from testkit import MUSTER, check_duration, has_step, line_mentions, mentions, metric_value, require_ipv6, require_programs, wait_until
-from testkit.daemon import API
+from testkit import MUSTER, check_duration, has_step, line_mentions, mentions, require_ipv6, require_programs, wait_until
 from testkit.overlay import Overlay
 from testkit.policy import ALLOWED, REFUSED, PolicyOverlay, connect_tcp, policy_config
 from testkit.routing import Stream, direct_config, interface_to, path, switch_dropping, wait_for_direct_paths, wait_for_path
 from testkit.skips import require_release
-from testkit.web import fetch
 
 DUAL_STACK = direct_config() + 'subnet6 = "fd01:b::/64"\n'
 FULL_SIZE = 1450
@@ -48,11 +46,6 @@ def overlay(shared_overlay):
     return shared_overlay
 
 
-def metric(node, series):
-    with node.entered():
-        return metric_value(fetch(API + "/metrics"), series)
-
-
 def test_traffic_of_both_families_bypasses_the_tunnel(overlay):
     (one, two), (a, b) = overlay.nodes, overlay.containers
     wait_until(lambda: interface_to(one, b.address6) == interface_to(two, a.address6) == "eth0", "IPv6 is direct")
@@ -64,7 +57,7 @@ def test_traffic_of_both_families_bypasses_the_tunnel(overlay):
 def test_path_is_shown_by_networks_and_metrics(overlay):
     one, two = overlay.nodes
     assert line_mentions(one.muster("networks").stdout, two.address, "direct")
-    wait_until(lambda: metric(one, 'muster_network_paths{path="direct",reason="verified"}') == 1, "the path is counted")
+    wait_until(lambda: one.api.metric('muster_network_paths{path="direct",reason="verified"}') == 1, "the path is counted")
     assert "path" not in one.members()[one.address]
 
 
@@ -80,7 +73,7 @@ def test_stream_survives_a_switch_that_starts_and_stops_checking_sources():
             stream.wait_for_progress()
             assert reported["type"] == "tunnel" and mentions(reported["detail"], "9.0.2.0/24")
             assert reported["detail"] in one.muster("networks").stdout and reported["detail"] in one.log()
-            wait_until(lambda: metric(one, "muster_network_fallbacks_total") == 1, "the fallback is counted")
+            wait_until(lambda: one.api.metric("muster_network_fallbacks_total") == 1, "the fallback is counted")
         wait_for_direct_paths(one, two)
         stream.wait_for_progress()
 

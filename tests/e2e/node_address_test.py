@@ -57,10 +57,6 @@ def resolve(node, name):
     return socket.inet_ntoa(response[-4:]) if response[6:8] != b"\0\0" else None
 
 
-def problems(node):
-    return {problem["kind"]: problem["text"] for problem in node.get("/v1/status").get("problems", [])}
-
-
 def check_node_serves_at(overlay, node, address):
     wait_until(lambda: resolve(node, THIS_NODE) == address, f"{THIS_NODE} resolves to {address}", interval=0.01)
     overlay.master.state = master_state("10.9.0.2")
@@ -85,7 +81,7 @@ def test_changed_address_is_followed_although_the_file_is_invalid(overlay, node)
     node.config_path.write_text("nonsense\n")
     set_address(node, SECOND)
     check_node_serves_at(overlay, node, SECOND)
-    wait_until(lambda: list(problems(node)) == ["config"], "only the file is reported")
+    wait_until(lambda: list(node.api.problems()) == ["config"], "only the file is reported")
 
 
 def test_event_stream_follows_a_changed_address(overlay, node):
@@ -140,16 +136,16 @@ def test_unanswered_lookup_does_not_delay_a_shutdown(node):
 
 def test_late_listen_address_is_reported_until_it_arrives(node):
     start(node, f'metrics.listen = ["127.0.0.1:61421", "{SECOND}:61421"]\ndns.http_listen = "[fd71::1]:8123"')
-    wait_until(lambda: mentions(problems(node).get("address", ""), "metrics.listen", "dns.http_listen"), "both keys are reported")
+    wait_until(lambda: mentions(node.api.problems().get("address", ""), "metrics.listen", "dns.http_listen"), "both keys are reported")
     node.ip(f"address add {SECOND}/24 dev eth0", "address add fd71::1/64 dev eth0 nodad")
     with node.entered():
         wait_until(lambda: fetch(f"http://{SECOND}:61421/metrics") and fetch("http://[fd71::1]:8123/v1/version"), "both listeners respond")
-    wait_until(lambda: "address" not in problems(node), "the problem clears")
+    wait_until(lambda: "address" not in node.api.problems(), "the problem clears")
 
 
 def test_daemon_that_cannot_move_keeps_serving(node):
     set_address(node, None)
     start(node, "gossip.enabled = true")  # without a key, gossip may listen only on loopback
     set_address(node, FIRST)
-    wait_until(lambda: mentions(problems(node).get("address", ""), FIRST, "gossip.key_file"), "the cause is reported")
+    wait_until(lambda: mentions(node.api.problems().get("address", ""), FIRST, "gossip.key_file"), "the cause is reported")
     wait_until(lambda: resolve(node, "web.marathon.mesos") == "10.9.0.1", "cluster names resolve")

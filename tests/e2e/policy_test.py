@@ -9,14 +9,12 @@ import time
 
 import pytest
 
-from testkit import MUSTER, check_duration, mentions, metric_value, require_ipv6, require_programs, wait_until
-from testkit.daemon import API
+from testkit import MUSTER, check_duration, mentions, require_ipv6, require_programs, wait_until
 from testkit.mesos import port
 from testkit.netns import address_family
 from testkit.policy import ALLOWED, DROPPED, MASTER, REFUSED, PolicyOverlay, connect_tcp, policy_config, policy_labels, task_document
 from testkit.routing import vip_address
 from testkit.skips import require_release
-from testkit.web import fetch
 
 NFT_DRIVER = 'driver = "nft"'
 
@@ -95,8 +93,7 @@ def is_tracked(node, client):
 
 
 def metric(node, series):
-    with node.entered():
-        return metric_value(fetch(API + "/metrics"), series) or 0
+    return node.api.metric(series) or 0
 
 
 def wait_for_problem(node, *identifiers):

@@ -3,7 +3,8 @@
 import signal
 
 from testkit import run
-from testkit.daemon import API, Daemon
+from testkit.api import API
+from testkit.daemon import Daemon
 from testkit.mesos_stream import StreamingMaster
 from testkit.namespaces import ip
 from testkit.web import fetch

@@ -29,7 +29,7 @@ def responders(name="db"):
 
 
 def problem_text(node):
-    return "".join(one["text"] for one in node.get("/v1/status").get("problems", []) if one["kind"] == "vips_declared")
+    return node.api.problems().get("vips_declared", "")
 
 
 def test_reload_applies_although_no_master_has_ever_responded(node):

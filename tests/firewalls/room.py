@@ -17,7 +17,8 @@ import sys
 import tempfile
 import time
 
-from testkit import checks, poll
+from testkit import checks, poll, run
+from testkit.api import Api
 
 ID = f"mfw{os.getpid()}"
 NODE, REMOTE, PLAIN = f"{ID}n", f"{ID}r", f"{ID}p"
@@ -137,8 +138,7 @@ class Room:
         return self.client("status")
 
     def status_json(self):
-        """Returns the daemon's /v1/status, or an empty object while the daemon is unreachable."""
-        return json.loads(sh(f"nsenter {namespace(NODE)} curl -sf -m 10 http://127.0.0.1:61421/v1/status", good=False) or "{}")
+        return Api.with_curl("the daemon", lambda *command: run("nsenter", namespace(NODE), *command)).get("/v1/status")
 
     def metric(self, name):
         text = sh(f"nsenter {namespace(NODE)} curl -s http://127.0.0.1:61421/metrics")

@@ -144,7 +144,7 @@ def prepare(host, name):
 
 
 def resolver_problems(host):
-    return [problem["text"] for problem in host.status().get("problems", []) if problem["kind"] == "resolver"]
+    return [problem["text"] for problem in host.status()["problems"] if problem["kind"] == "resolver"]
 
 
 def snapshot(host):

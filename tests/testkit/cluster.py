@@ -10,11 +10,12 @@ import tempfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
+from .api import Api
 from .logs import watch_log
 from .programs import BUILD, background, run
 from .skips import require_namespaces, require_programs
-from .text import mentions, metric_value
-from .waiting import LIMIT, wait_until
+from .text import mentions
+from .waiting import LIMIT, NoResponse, wait_until
 
 WEB_URL = "http://web.marathon.l4lb.thisdcos.directory/"
 NODE_CONFIG = "/run/muster-dev/muster.toml"  # each node has a private /run
@@ -117,6 +118,8 @@ class Cluster:
     def muster_json(self, node: int, *arguments: object) -> tuple[int, Any]:
         """Returns the exit status and the output of `muster ARGUMENTS --json`. The output is {} if the command printed none."""
         done = self.muster(node, *arguments, "--json")
+        if not done.stdout:
+            self.get(node, "/v1/version")  # raises NoResponse if that is the cause
         return done.returncode, json.loads(done.stdout or "{}")
 
     def start_daemons(self, *nodes: int) -> None:
@@ -124,7 +127,7 @@ class Cluster:
         def responds(node: int) -> bool:
             # A start fails while the sockets of a killed daemon are still open, and has no effect on a running daemon.
             self.dev("start-agent", node, check=False)
-            return bool(self.get(node, "/v1/status"))
+            return self.api(node).responds()
 
         wait_until(lambda: all([responds(node) for node in nodes]), f"the daemons of nodes {nodes} respond")
 
@@ -146,31 +149,28 @@ class Cluster:
     def log(self, node: int) -> str:
         return self.dev("logs", node, check=False).stdout
 
+    def api(self, node: int) -> Api:
+        return Api.with_curl(f"the daemon of node {node}", lambda *command: self.run(node, *command))
+
     def get(self, node: int, path: str) -> Any:
-        """Returns an API response, or {} if the daemon is unreachable or not ready."""
-        return json.loads(self.output(node, "curl", "-sf", "-m", "10", f"http://localhost:61421{path}") or "{}")
+        return self.api(node).get(path)
 
     def scrape(self, node: int) -> str:
-        return self.output(node, "curl", "-sf", "-m", "10", "http://localhost:61421/metrics")
+        return self.api(node).text("/metrics")
 
     def metric(self, node: int, series: str) -> float | None:
-        """Returns None if the series is absent or the daemon is unreachable."""
-        return metric_value(self.scrape(node), series)
+        return self.api(node).metric(series)
 
-    def problems(self, node: int) -> dict[str, str] | None:
-        """Returns the node's problem texts by kind, or None if the daemon is unreachable."""
-        status = self.get(node, "/v1/status")
-        return {one["kind"]: one["text"] for one in status["problems"]} if status else None
+    def problems(self, node: int) -> dict[str, str]:
+        return self.api(node).problems()
 
     def has_problem(self, node: int, kind: str, *identifiers: object, command: Sequence[str] = ("status",)) -> bool:
         """Returns true if the node has this problem, its text contains the identifiers, and `muster COMMAND` prints that text."""
-        text = (self.problems(node) or {}).get(kind, "")
-        return bool(text) and mentions(text, *identifiers) and text in self.muster(node, *command).stdout
+        texts = [one["text"] for one in self.get(node, "/v1/status")["problems"] if one["kind"] == kind]
+        return any(mentions(text, *identifiers) and text in self.muster(node, *command).stdout for text in texts)
 
     def lacks_problem(self, node: int, kind: str) -> bool:
-        """Returns true only if the daemon responds and does not report this problem."""
-        found = self.problems(node)
-        return found is not None and kind not in found
+        return kind not in self.problems(node)
 
     def tasks(self, app_id: str) -> list[Json]:
         """Returns an app's tasks according to muster-dev, independently of any daemon."""
@@ -180,14 +180,17 @@ class Cluster:
         return [task["state"] for task in self.tasks(app_id)]
 
     def backends(self, node: int, name: str = "web") -> int:
-        """Returns the number of active backends of a named VIP, or -1 if the daemon is unreachable or not ready."""
+        """Returns the number of active backends of a named VIP."""
         vips = self.get(node, "/v1/vips")
-        if vips == {}:
-            return -1
         return sum(backend["weight"] > 0 for vip in vips if vip["vip"].startswith(f"{name}.") for backend in vip["backend"])
 
     def publisher(self) -> int | None:
-        return next((node for node in self.nodes if self.get(node, "/v1/status").get("gossip", {}).get("role") == "publisher"), None)
+        """Returns the publisher among the daemons that respond."""
+        for node in self.nodes:
+            with contextlib.suppress(NoResponse):
+                if self.get(node, "/v1/status").get("gossip", {}).get("role") == "publisher":
+                    return node
+        return None
 
     def wait_for_backends(self, count: int, name: str = "web", nodes: Sequence[int] = ()) -> None:
         """Waits until a named VIP has this many active backends on the given nodes, by default on all."""
@@ -200,7 +203,10 @@ class Cluster:
         """Waits for the condition, and fails if a node has fewer than `count` backends of /web in the meantime."""
         def has_backends() -> bool:
             for node in nodes or self.nodes:
-                assert self.backends(node) >= count, f"node {node} lost a backend before {what}"
+                try:
+                    assert self.backends(node) >= count, f"node {node} lost a backend before {what}"
+                except NoResponse as error:  # wait_until() would retry
+                    raise AssertionError(error) from None
             return True
 
         wait_until(lambda: has_backends() and condition(), what)

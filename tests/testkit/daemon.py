@@ -1,20 +1,16 @@
 """A single muster daemon, run in the caller's namespaces."""
 
 import contextlib
-import json
 import pathlib
 import signal
 import subprocess
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
+from .api import API, Api
 from .logs import watch_log
 from .programs import MUSTER
-from .text import metric_value
 from .waiting import LIMIT, wait_until
-from .web import fetch
-
-API = "http://127.0.0.1:61421"
 
 T = TypeVar("T")
 
@@ -29,7 +25,7 @@ class Daemon:
         self.config_path, self.log_path, self.state_directory = directory / "muster.toml", directory / "muster.log", directory / "state"
         self.state_directory.mkdir(parents=True, exist_ok=True)
         self.command = [str(word) for word in (*wrapper, muster, "agent", "--config", self.config_path)]
-        self.api = api
+        self.api = Api.direct(api)
         self.process: Any = None
         self._cleanup = contextlib.ExitStack()
 
@@ -69,20 +65,21 @@ class Daemon:
         return self.log_path.read_text(errors="replace")
 
     def get(self, path: str) -> Any:
-        """Returns an API response, or {} if the daemon is unreachable or not ready."""
-        return json.loads(fetch(self.api + path) or "{}")
+        return self.api.get(path)
 
     def metric(self, series: str) -> float | None:
-        """Returns None if the series is absent or the daemon is unreachable."""
-        return metric_value(fetch(self.api + "/metrics") or "", series)
+        return self.api.metric(series)
 
     def wait_until(self, condition: Callable[[], T], what: str = "", **options: Any) -> T:
         """Like testkit.wait_until, but fails immediately if the daemon exits."""
         __tracebackhide__ = True
 
         def condition_while_running() -> T:
-            result = condition()
-            assert result or self.process.poll() is None, f"the daemon exited with status {self.process.returncode}"
-            return result
+            result = None
+            try:
+                result = condition()
+                return result
+            finally:  # also after NoResponse, which would be retried
+                assert result or self.process.poll() is None, f"the daemon exited with status {self.process.returncode}"
 
         return wait_until(condition_while_running, what, **options)

@@ -1,7 +1,6 @@
 """A cluster with debug logs, for the fault tests and the benchmarks. The logs' timestamps all come from one clock."""
 
 import datetime
-import json
 import pathlib
 import re
 import subprocess
@@ -53,7 +52,7 @@ class DebugCluster:
         return f"10.66.0.{node}"
 
     def members(self, node: int) -> Any:
-        return json.loads(self.on(node, "curl", "-s", "http://localhost:61421/v1/nodes"))["nodes"]
+        return self._cluster.get(node, "/v1/nodes")["nodes"]
 
     def publisher(self) -> int | None:
         """Returns the publisher according to node 1."""

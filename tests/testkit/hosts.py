@@ -8,6 +8,7 @@ import uuid
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
+from .api import Api
 from .images import Image, default_image
 from .lan import BACKEND, BRIDGE, EXTERNAL_ADDRESS, EXTERNAL_NAME, MASTER_URL, WEB_NAME, WEB_RESPONSE, Lan, host_address, host_mac, private_lan, vip_url
 from .logs import watch_log
@@ -196,9 +197,12 @@ class Host:
     def wait_until_healthy(self) -> None:
         self.wait_until(lambda: self.succeeds("muster", "status"), "muster reports no problem")
 
+    @property
+    def api(self) -> Api:
+        return Api.with_curl(f"the daemon on {self.name}", self.run)
+
     def status(self) -> Any:
-        """Returns the result of `muster status --json`, or an empty dictionary if the daemon does not respond."""
-        return json.loads(self.run("muster", "status", "--json").stdout or "{}")
+        return self.api.get("/v1/status")
 
     # Client traffic
 
@@ -220,7 +224,7 @@ class Host:
         self.wait_until(self.reaches_vip, "the VIP responds")
         self.wait_until(lambda: self.resolve(WEB_NAME) == [BACKEND], "the task's name resolves")
         self.wait_until(lambda: self.resolve(EXTERNAL_NAME) == [EXTERNAL_ADDRESS], "an external name resolves")
-        self.wait_until(lambda: "\nmuster_" in (self.fetch("http://localhost:61421/metrics") or ""), "the metrics are served")
+        self.wait_until(lambda: "\nmuster_" in self.api.text("/metrics"), "the metrics are served")
         self.wait_until(self._passes_self_test, "the self-test passes")
         self.wait_until_healthy()
 

@@ -160,7 +160,6 @@ certificates = "{self.directory}/certs"
         return done.stdout + done.stderr
 
     def state(self) -> Json:
-        """Returns /v1/edge, or {} if the daemon is unreachable."""
         return self.daemon.get("/v1/edge")
 
     def haproxy_state(self) -> Json:

@@ -13,15 +13,14 @@ import tempfile
 from collections.abc import Iterable
 from typing import Any, TypeVar
 
+from .api import Api
 from .cni import PLUGIN, Json, Plugin, host_link
-from .daemon import API
 from .logs import watch_log
 from .netns import NamedNamespace, address_family
 from .programs import MUSTER
 from .skips import require_namespaces, require_programs
 from .text import mentions
 from .waiting import LIMIT, wait_until
-from .web import fetch
 
 UPSTREAM = "10.71.0.250"  # the nodes' DNS upstream; a test can add this address to the switch
 TUNNEL_PORT = 64000
@@ -152,10 +151,12 @@ insecure = true
     def log(self) -> str:
         return self.log_path.read_text(errors="replace")
 
+    @property
+    def api(self) -> Api:
+        return Api.direct(name=f"the daemon of node {self.number}", enter=self.entered)
+
     def get(self, path: str = "/v1/networks") -> Any:
-        """Returns an API response, or {} if the daemon is unreachable or not ready."""
-        with self.entered():
-            return json.loads(fetch(API + path) or "{}")
+        return self.api.get(path)
 
     def works(self) -> bool:
         return bool(self.get().get("works"))

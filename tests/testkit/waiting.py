@@ -1,5 +1,6 @@
 """Polling with a deadline."""
 
+import contextlib
 import time
 from collections.abc import Callable
 from typing import TypeVar
@@ -13,12 +14,22 @@ class WaitTimeout(AssertionError):
     """A condition did not become true in time."""
 
 
+class NoResponse(AssertionError):
+    """A daemon's API is unreachable or still loading."""
+
+
 def poll(condition: Callable[[], T], timeout: float = LIMIT, interval: float = 0.1) -> T:
-    """Calls `condition` until its result is true or the timeout expires. Returns the last result."""
+    """Calls `condition` until its result is true or the timeout expires. Returns the last result.
+
+    A daemon that does not respond may be starting, so NoResponse is raised only by the last call.
+    """
     deadline = time.monotonic() + timeout
-    while not (result := condition()) and time.monotonic() < deadline:
+    while time.monotonic() < deadline:
+        with contextlib.suppress(NoResponse):
+            if result := condition():
+                return result
         time.sleep(interval)
-    return result
+    return condition()
 
 
 def seconds_until(condition: Callable[[], object], timeout: float = LIMIT, interval: float = 0.1) -> float | None:
@@ -31,6 +42,10 @@ def wait_until(condition: Callable[[], T], what: str = "", *, detail: Callable[[
                timeout: float = LIMIT, interval: float = 0.1) -> T:
     """Returns the first true result of `condition`, or raises WaitTimeout with `what` and the result of `detail`."""
     __tracebackhide__ = True
-    if result := poll(condition, timeout, interval):
-        return result
-    raise WaitTimeout(f"timed out after {timeout:g} s" + (f" waiting until {what}" if what else "") + (f"\n{detail()}" if detail else ""))
+    message = f"timed out after {timeout:g} s" + (f" waiting until {what}" if what else "")
+    try:
+        if result := poll(condition, timeout, interval):
+            return result
+    except NoResponse as error:
+        raise WaitTimeout(f"{message}: {error}") from None
+    raise WaitTimeout(message + (f"\n{detail()}" if detail else ""))
