@@ -5,7 +5,7 @@ muster_script_test("released: overlay state and CNI files still open" TIMEOUT 12
 # These need the binaries of the earlier releases (MUSTER_RELEASED).
 muster_script_test("released: the releases' own compatibility check passes" TIMEOUT 400
   COMMAND released/earlier compare ${PROJECT_BINARY_DIR})
-foreach(commit 3a66c00 54002c6 51fd326d)  # 0.1.0 to 0.3.0
+foreach(commit 3a66c00 54002c6 51fd326d 92fc5741)  # 0.1.0 to 0.4.0
   muster_script_test("released: no connection fails during an upgrade from ${commit} and a rollback" TIMEOUT 600 PROCESSORS 2
     COMMAND released/earlier upgrade ${PROJECT_BINARY_DIR} ${commit})
 endforeach()

@@ -4,6 +4,7 @@
 Each directory next to this file records one release: promise.json lists its interfaces, and state/ is the state directory
 of one of its daemons. To record a new release, run --record once with the release's BUILD directory and the STATE
 directory of a daemon that has run with an overlay network and a container. A recording is never written again.
+`empty_apps` is the file of an edge node with two suspended apps, which the ingress's unit tests read.
 
 The test compares commands and options, configuration keys and their defaults, exit statuses, HTTP routes with their JSON
 keys and types, metrics and their labels, the files of the package, and the DNS records served from the saved state alone.
@@ -30,7 +31,8 @@ LIMIT = 60  # seconds until a cluster exposes all recorded values, even on a bus
 DNS_NAME_KEYS = re.compile(r"\.Records\.(As|AAAAs|SRVs|PTRs)\.[^.]+")
 PATHS = ("v1/status", "v1/vips", "v1/tasks", "v1/nodes", "v1/records", "v1/changes", "v1/version", "v1/config", "v1/enumerate",
          "v1/axfr", "v1/hosts/web.marathon.mesos", "v1/services/_web._tcp.marathon.mesos", "healthz", "readyz",
-         "v1/networks", "v1/edge", "v1/calls", "v1/connectivity", "v1/connections?app=web", "v1/arrived?app=web", "v1/policy")
+         "v1/networks", "v1/edge", "v1/calls", "v1/connectivity", "v1/connections?app=web", "v1/arrived?app=web", "v1/policy",
+         "v1/apps", "v1/diagnosis/app?app=web", "v1/diagnosis/vips?vip=web:80")
 # Commands that run in a private namespace without a daemon.
 COMMANDS_WITHOUT_DAEMON = ("--version", "--help", "", "nosuch", "--nosuch", "status", "vips", "tasks", "members", "changes", "records", "keys", "vip", "vip web:80",
           "trace web:80", "resolve", "agent --config /nonexistent", "check-config /nonexistent", "check-config {good}",

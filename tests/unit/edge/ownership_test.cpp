@@ -1,6 +1,8 @@
 // Which app owns a route, and for how long.
 
 #include <chrono>
+#include <fstream>
+#include <iterator>
 #include <map>
 #include <set>
 #include <string>
@@ -11,6 +13,7 @@
 #include "edge/core/lookup.hpp"
 #include "edge/core/proxy.hpp"
 #include "tests/support/seeds.hpp"
+#include "tests/support/source_dir.hpp"
 #include "tests/unit/edge/cluster_samples.hpp"
 #include "tests/unit/edge/emulated_haproxy.hpp"
 #include "tests/unit/edge/plain_rules.hpp"
@@ -173,6 +176,20 @@ TEST_CASE("edge ownership: a truncated file restores no app with missing labels"
   for (std::size_t size = 0; size < text.size(); ++size) {
     CHECK(read_empty_apps(text.substr(0, size)).empty());
   }
+}
+
+TEST_CASE("edge ownership: the empty_apps file of release 0.4.0 restores routes and access rules") {
+  std::ifstream file{std::string{muster::testing::source_dir()} +
+                     "/tests/released/0.4.0/empty_apps"};
+  Site site;
+  site.file.assign(std::istreambuf_iterator<char>{file}, {});
+  const std::vector<EmptyApp> apps = read_empty_apps(site.file);
+  REQUIRE(apps.size() == 2);
+  CHECK(labels_of(*apps[1].memory.source).at("HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL") ==
+        "192.0.2.0/24 198.51.100.7");
+  site.apps.restore(apps);
+  CHECK(site.owner("www.example.org") == "/blog");
+  CHECK(site.owner("shop.example.org", "/admin") == "/shop/admin");
 }
 
 TEST_CASE("edge ownership: other groups cannot take or alter the routes of a reserved domain") {
