@@ -13,3 +13,12 @@ muster_fuzzer(marathon_apps_fuzz muster::marathon::core)
 muster_pytest("marathon: health check results apply on every node" e2e/marathon_test.py TIMEOUT 600)
 muster_pytest("marathon: new tasks wait for readiness checks on every node" e2e/marathon_readiness_test.py)
 muster_pytest("marathon: muster wait, filters and a slow Marathon behind a proxy" e2e/marathon_wait_test.py TIMED)
+
+# The linker replaces the clocks of every program that links this library.
+add_library(muster_virtual_time OBJECT support/virtual_time.cpp)
+target_link_libraries(muster_virtual_time PUBLIC muster::base::io muster_options)
+target_link_options(muster_virtual_time INTERFACE LINKER:--wrap=timerfd_create
+  LINKER:--wrap=_ZNSt6chrono3_V212steady_clock3nowEv LINKER:--wrap=_ZNSt6chrono3_V212system_clock3nowEv)
+muster_test(marathon_replay_test LABEL unit
+  SOURCES replay/history.cpp replay/judge.cpp replay/recorded_servers.cpp replay/replay_test.cpp replay/replayed_node.cpp
+  DEPENDS muster::daemon muster::dev::io muster_histories muster_virtual_time)
