@@ -60,7 +60,7 @@ FAULTY = [
     | {"cmd": "exec muster-dev serve --http $PORT0 --delay-ms 900"},
 ]
 WEB = app(labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "www.example.org"})
-SINGLE = app("/single", 1,
+SINGLE = app("/single", 1, unreachableStrategy="disabled",
              labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "single.example.org", "HAPROXY_0_AUTH": f"realm:user:{PASSWORD_HASH}"})
 LINGERING = app("/lingering", 2, cmd="exec muster-dev serve --http $PORT0 --linger 600", taskKillGracePeriodSeconds=600)
 TENANTS = json.loads((SOURCE / "examples/two-tenants.json").read_text())

@@ -60,7 +60,7 @@ def cluster(module_directory):
     volume = {"type": "MESOS", "volumes": [{"containerPath": "data", "mode": "RW", "persistent": {"size": 10}}]}
     apps = [database("db", server_path, labels={"MUSTER_SINGLE": "true"}, **slow_restart),
             database("cache", server_path, **slow_restart),
-            database("disk", server_path, container=volume, unreachableStrategy="disabled")]
+            database("disk", server_path, container=volume, unreachableStrategy="disabled", **slow_restart)]
     with Cluster([*apps, WEB_APP], config=EDGE_CONFIG) as cluster, haproxy(cluster):
         yield cluster
 
@@ -150,7 +150,7 @@ def test_instance_with_a_persistent_volume_is_not_replaced(cluster):
     with agent_unreachable(cluster, first):
         wait_until(lambda: ingress_state(cluster, first) == "agent unreachable", "the ingress reports the agent, not the host")
         wait_until(lambda: resolved(cluster, 2, "disk") == {f"10.66.0.{instances(cluster, 'disk')[1]['node']}"}, "DNS omits the unreachable instance")
-        cluster.dev("scale", "/disk", 1)
+        cluster.dev("kill", instances(cluster, "disk")[1]["id"], "--signal", "KILL")
         wait_until(lambda: instances(cluster, "disk") == [first] and query_vip(cluster, "disk") == first["id"],
                    "the unreachable instance serves as a last resort")
 
@@ -180,8 +180,11 @@ def test_replacing_a_muster_single_instance_resets_its_connections(cluster):
                 assert last_response, f"the connection of the {name} was not reset"
                 check_duration(f"the last response to the {name}", float(last_response) - began, 1)
             assert_no_fallback_after_a_crash(cluster, "db", old)
+            # A leader would kill the old instance as surplus when it returns.
+            cluster.sh(1, "curl -fsS -X DELETE 'http://10.66.0.250:8080/v2/leader?seconds=600'")
     wait_until(lambda: query_vip(cluster, "db", other) == old["id"], "the old instance serves, because it is reachable and no newer one is left")
     cluster.dev("remove", "/db")
+    cluster.dev("marathon", "start")
 
 
 def test_replaced_instance_of_an_unlabeled_app_is_no_fallback(cluster):
