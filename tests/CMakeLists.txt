@@ -6,7 +6,7 @@
 #   timing, bpf, vm, docker, page, alerts, long  tests/run leaves the test to tests/stage, like those of the area hosts
 #
 # A test skips by printing "SKIPPED: reason" and exiting with status 77 before its first check.
-set(areas base mesos marathon gossip cluster lb dns edge network metrics dev api daemon cli package hosts released kernels chaos cost)
+set(areas base mesos marathon gossip cluster lb dns edge network metrics dev api daemon cli package hosts released kernels chaos operations cost)
 
 include(doctest)
 set(tests_together ${CMAKE_UNITY_BUILD})

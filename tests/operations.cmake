@@ -1,0 +1,2 @@
+# The operations test itself needs minutes. The stages operations and operations_full of tests/stage run it.
+muster_pytest("operations: the generator, model, verdict and shrinker" operations/operations_test.py LABELS unit TIMEOUT 120)

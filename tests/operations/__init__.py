@@ -1,0 +1,1 @@
+"""The operations test. See README.md."""

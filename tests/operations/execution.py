@@ -1,0 +1,64 @@
+"""Runs one sequence on one cluster."""
+
+import dataclasses
+import pathlib
+import time
+from collections.abc import Callable, Mapping
+
+from . import model
+from .clients import Clients
+from .driver import Binaries, Driver
+from .model import Probe
+from .plan import Step
+from .sequences import Sequence
+from .verdict import Kind, Verdict, Violation
+
+# A lasting fault fails every later step, and each of them would take its whole settling time.
+MAX_FAILED_STEPS_IN_A_ROW = 3
+
+
+@dataclasses.dataclass(frozen=True)
+class Outcome:
+    step: Step
+    violations: tuple[Violation, ...] = ()
+    settling_time: float = 0
+    problems: Mapping[int, frozenset[str]] = dataclasses.field(default_factory=dict)  # of the nodes that have a violation
+
+
+def run_step(driver: Driver, clients: Clients, step: Step, working: frozenset[Probe]) -> tuple[Outcome, frozenset[Probe]]:
+    """`working` has the probes that succeeded before the step. Returns the outcome, and the probes that succeed after it."""
+    clients.probes = model.probes(step.state)
+    for action in step.actions:
+        action(driver)
+    placement = driver.wait_for_tasks(step.state)
+    expectations = {probe: model.expect(step.state, placement, probe) for probe in clients.probes}
+    required = frozenset(probe for probe, expectation in expectations.items() if expectation.required)
+    uninterrupted = [probe for probe in working & required if probe.path not in step.may_interrupt]
+    verdict = Verdict(expectations, uninterrupted, time.monotonic(), step.settling)
+    while not verdict.is_complete():
+        time.sleep(0.3)
+        verdict.add(clients.take_results())
+
+    violations = verdict.violations()
+    violations += [Violation(Kind.CRASHED, node, None, how) for node, how in driver.crashed_daemons(step.state).items()]
+    problems = {node: driver.problems(node) for node in {violation.node for violation in violations}}
+    return (Outcome(step, tuple(violations), verdict.settling_time(), problems),
+            required - {violation.probe for violation in violations if violation.probe})
+
+
+def run_sequence(sequence: Sequence, binaries: Binaries, logs: pathlib.Path, on_outcome: Callable[[Outcome], None]) -> list[Outcome]:
+    """Returns the outcome of each step that ran, and saves the cluster's logs."""
+    steps = sequence.steps()
+    outcomes: list[Outcome] = []
+    working: frozenset[Probe] = frozenset()
+    with Driver(steps[0].state, binaries) as driver, Clients(driver.networks, driver.outside) as clients:
+        try:
+            for step in steps:
+                outcome, working = run_step(driver, clients, step, working)
+                outcomes.append(outcome)
+                on_outcome(outcome)
+                if sum(bool(one.violations) for one in outcomes[-MAX_FAILED_STEPS_IN_A_ROW:]) == MAX_FAILED_STEPS_IN_A_ROW:
+                    break
+        finally:
+            driver.save_logs(logs)
+    return outcomes

@@ -1,0 +1,20 @@
+"""Short sequences that once revealed a fault. They stay after the fix, as regression tests."""
+
+from .sequences import parse
+
+# Release 0.3.0 passes these sequences, and 0.4.0 fails them.
+REGRESSIONS_IN_0_4_0 = {
+    "agents-replaced-together": parse("replace-all-agents:together"),
+    "agents-replaced-while-workers-stopped": parse("replace-all-agents:workers-stopped"),
+    "outage-with-new-agents": parse("full-outage:new-agents deploy:shop deploy:api"),  # the fault takes a while to appear
+    "agent-missing-after-rack-outage": parse("rack-outage:agent-missing"),
+    "old-app-stops-slowly": parse("rename:shop:slow"),
+    "suspended-app-starts-slowly": parse("blue-green:shop:fast blue-green:shop:fast"),
+    "app-deleted-while-edge-daemon-stopped": parse("rename:shop:unseen"),
+    "egress-filter-for-users": parse("filter-egress:2"),
+}
+
+FIXED_SEQUENCES = {
+    **REGRESSIONS_IN_0_4_0,
+    "public-port-moves": parse("change-ports:shop:admin+http change-ports:shop:http"),
+}

@@ -1,0 +1,90 @@
+"""Runs one sequence on the candidate and on the baseline, and decides whether it passes."""
+
+import concurrent.futures
+import dataclasses
+import pathlib
+import shlex
+import time
+import traceback
+
+from . import report
+from .comparison import compare
+from .driver import Binaries
+from .execution import Outcome, run_sequence
+from .expected_failures import absent_failures, unexpected_violations
+from .sequences import Sequence
+from .shrinking import shrink
+
+
+@dataclasses.dataclass(frozen=True)
+class Settings:
+    candidate: pathlib.Path
+    baseline: pathlib.Path | None
+    logs: pathlib.Path
+    shrink_runs: int
+    expect_regression: bool
+    verbose: bool
+
+
+class Trial:
+    def __init__(self, name: str, sequence: Sequence, settings: Settings) -> None:
+        self.name, self._settings = name, settings
+        self._sequence = sequence if settings.baseline else sequence.without_baseline()
+        self._lines = [f"  observers: {sequence.layout.observer_count}; operations: {self._sequence}"]
+
+    def run(self) -> bool:
+        """Prints the report, and returns true if the sequence passed."""
+        began = time.monotonic()
+        try:
+            passed = self._judge()
+        except Exception:  # the other trials continue
+            self._lines += [f"  the run could not be completed:\n{traceback.format_exc()}", f"  replay: {self._replay_command(self._sequence)}"]
+            passed = False
+        if not passed:
+            self._lines.append(f"  logs: {self._settings.logs / self.name}")
+        print("\n".join([f"{'passed' if passed else 'FAILED'}: {self.name} ({time.monotonic() - began:.0f} s)", *self._lines]), flush=True)
+        return passed
+
+    def _run_on(self, label: str, binary: pathlib.Path, sequence: Sequence) -> list[Outcome]:
+        def show_progress(outcome: Outcome) -> None:
+            if self._settings.verbose:
+                print(f"[{time.strftime('%X')} {self.name}, {label}] {report.describe_progress(outcome)}", flush=True)
+
+        binaries = Binaries(tested=binary, previous=self._settings.baseline or binary)
+        return run_sequence(sequence, binaries, self._settings.logs / self.name / label, show_progress)
+
+    def _judge(self) -> bool:
+        settings = self._settings
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            baseline = pool.submit(self._run_on, "baseline", settings.baseline, self._sequence) if settings.baseline else None
+            outcomes = self._run_on("candidate", settings.candidate, self._sequence)
+            regressions = compare(outcomes, baseline.result()) if baseline else []
+        self._lines += report.describe_regressions(regressions)
+        if settings.expect_regression:
+            return any(regression.violations for regression in regressions)
+
+        self._lines += report.describe_failures(outcomes)
+        if skipped := len(self._sequence.steps()) - len(outcomes):
+            self._lines.append(f"  the last {skipped} steps did not run, because the failure persisted")
+        absent = absent_failures(self.name, outcomes)
+        self._lines += [f"  an expected failure did not occur; remove it from expected_failures.py: {one.description}" for one in absent]
+        failure = next((outcome for outcome in outcomes if unexpected_violations(outcome)), None)
+        if failure:
+            shortest = self._shrink(failure)
+            self._lines += [f"  shortest sequence found: {shortest}", f"  replay: {self._replay_command(shortest)}"]
+        return not failure and not absent
+
+    def _shrink(self, failure: Outcome) -> Sequence:
+        symptoms = {violation.symptom for violation in unexpected_violations(failure)}
+
+        def still_fails(sequence: Sequence) -> bool:
+            outcomes = self._run_on("shrinking", self._settings.candidate, sequence)
+            return any(violation.symptom in symptoms for outcome in outcomes for violation in unexpected_violations(outcome))
+
+        print(f"{self.name} failed at {failure.step}; searching for a shorter sequence", flush=True)
+        return shrink(Sequence(self._sequence.layout, failure.step.history), still_fails, self._settings.shrink_runs)
+
+    def _replay_command(self, sequence: Sequence) -> str:
+        baseline = ["--baseline", str(self._settings.baseline)] if self._settings.baseline else []
+        return shlex.join(["sudo", "tests/operations/run", "--candidate", str(self._settings.candidate), *baseline,
+                           "--observers", str(sequence.layout.observer_count), "--operations", str(sequence)])
