@@ -90,8 +90,8 @@ def reported_marathon_outage(cluster):
     wait_until(lambda: all(cluster.lacks_problem(node, "marathon") for node in cluster.nodes), "the problem clears on every node")
 
 
-def polling_nodes(cluster):
-    return [node for node in cluster.nodes if cluster.get(node, "/v1/status").get("marathon", {}).get("asks")]
+def polling_nodes(cluster, among=()):
+    return [node for node in among or cluster.nodes if cluster.get(node, "/v1/status").get("marathon", {}).get("asks")]
 
 
 def backend_counts(cluster):
@@ -125,7 +125,7 @@ def test_results_survive_a_publisher_change_until_the_task_recovers(cluster, unh
     with no_failed_requests(cluster):
         cluster.dev("marathon", "restart")
         with cluster.daemon_killed(former):
-            wait_until(lambda: set(others) & set(polling_nodes(cluster)), "another node polls Marathon")
+            wait_until(lambda: polling_nodes(cluster, others), "another node polls Marathon")
             cluster.wait_for_backends(2, nodes=others)
         health_file.touch()
         cluster.wait_for_backends(3)

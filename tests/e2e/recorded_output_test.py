@@ -156,7 +156,7 @@ def restart_daemon(cluster, node, config):
     (cluster.directory / "muster.toml").write_text(config)
     cluster.run(node, "cp", cluster.directory / "muster.toml", CONFIG_FILE, check=True)
     cluster.dev("start-agent", node, check=False)
-    wait_until(lambda: cluster.get(node, "/v1/status"), f"the daemon of node {node} responds")
+    wait_until(cluster.api(node).responds, f"the daemon of node {node} responds")
 
 
 def install_certificates(cluster):
