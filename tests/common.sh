@@ -14,5 +14,5 @@ test_slots() { echo $((4 * $(tools/jobs))); }
 # run_tests STAGE PRESET [CTEST-ARGUMENT...]. A proxy cannot reach into the tests' network namespaces.
 run_tests() {
   env -u http_proxy -u https_proxy -u all_proxy -u HTTP_PROXY -u HTTPS_PROXY -u ALL_PROXY \
-    tools/run-ctest "$1" "build/$2" "${@:3}"
+    tests/without-installation tools/run-ctest "$1" "build/$2" "${@:3}"
 }
