@@ -88,7 +88,10 @@ Launcher::Launcher(Context context)
 
 void Launcher::start(std::vector<App> apps) {
   assign_service_ports(apps);
-  for (App& app : apps) (void)context_.marathon.put(std::move(app), {.now = wall_now()});
+  for (App& app : apps) {
+    file_order_.push_back(app.id);
+    (void)context_.marathon.put(std::move(app), {.now = wall_now()});
+  }
   apply_change();
 }
 
@@ -469,6 +472,8 @@ std::vector<Launcher::Row> Launcher::rows() const {
       if (instance == nullptr || instance->task->inactive) row.note = "unreachable, replaced";
     }
   }
+  std::ranges::stable_sort(
+      out, {}, [this](const Row& row) { return std::ranges::find(file_order_, row.app); });
   return out;
 }
 

@@ -162,6 +162,7 @@ class Launcher {
   Rng rng_;
   /// By app ID. Slots are reused but never erased, because coroutines refer to them.
   std::map<std::string, std::list<Slot>> slots_;
+  std::vector<std::string> file_order_;  // `ps` lists the initial apps first, in this order
   /// For each node whose agent is unreachable, the ends of tasks that it reports when it returns.
   std::map<unsigned, std::vector<std::pair<TaskRef, MesosStatus>>> outages_;
   TaskGroup tasks_;

@@ -218,6 +218,7 @@ def case_nodes():
               "resolv.conf")
         equal(run("exec", 1, "--", "no-such-program", check=False).returncode, 127, "not found")
         assert run("exec", 3, "--", "true", check=False).returncode == 1, "there is no node 3"
+        equal(list(dict.fromkeys(one["app"] for one in ps()["tasks"])), [app["id"] for app in apps], "the order of ps")
         bridged = tasks("/bridged")[0]["address"]
         assert bridged.startswith("10.66.0.")
         own = [one["address"] for one in tasks("/own")]
