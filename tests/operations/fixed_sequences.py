@@ -4,9 +4,10 @@ from .sequences import parse
 
 # Release 0.3.0 passes these sequences, and 0.4.0 fails them.
 REGRESSIONS_IN_0_4_0 = {
-    "agents-replaced-together": parse("replace-all-agents:together"),
+    # The workers may reject the observer only after a while. The further deployments reveal that.
+    "agents-replaced-together": parse("replace-all-agents:together deploy:shop deploy:api"),
     "agents-replaced-while-workers-stopped": parse("replace-all-agents:workers-stopped"),
-    "outage-with-new-agents": parse("full-outage:new-agents deploy:shop deploy:api"),  # the fault takes a while to appear
+    "outage-with-new-agents": parse("full-outage:new-agents deploy:shop deploy:api deploy:shop deploy:api"),
     "agent-missing-after-rack-outage": parse("rack-outage:agent-missing"),
     "old-app-stops-slowly": parse("rename:shop:slow"),
     "suspended-app-starts-slowly": parse("blue-green:shop:fast blue-green:shop:fast"),

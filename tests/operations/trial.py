@@ -65,7 +65,7 @@ class Trial:
 
         self._lines += report.describe_failures(outcomes)
         if skipped := len(self._sequence.steps()) - len(outcomes):
-            self._lines.append(f"  the last {skipped} steps did not run, because the failure persisted")
+            self._lines.append(f"  the run ended early, because the failure persisted (steps left: {skipped})")
         absent = absent_failures(self.name, outcomes)
         self._lines += [f"  an expected failure did not occur; remove it from expected_failures.py: {one.description}" for one in absent]
         failure = next((outcome for outcome in outcomes if unexpected_violations(outcome)), None)
