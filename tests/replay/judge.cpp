@@ -7,6 +7,7 @@ namespace muster::testing::replay {
 namespace {
 
 constexpr const char* kNotListening = "a task that does not listen is a backend";
+constexpr std::size_t kShortUuidLength = 8;
 
 }  // namespace
 
@@ -27,6 +28,7 @@ void Judge::apply_truth(const Line& line) {
   if (truth.task != line.text("task")) truth = {.task = line.text("task")};
   truth.has_listened = truth.has_listened || truth.condition != Condition::not_listening;
   truth.since = line.time;
+  truth.has_served = false;
   if (!line.fields.at("listening").as_bool()) {
     truth.condition = Condition::not_listening;
   } else if (line.fields.at("health") != 200) {
@@ -63,6 +65,7 @@ void Judge::check(const std::set<std::string>& backends, Duration now) {
     const bool awaits_check = reported_unready_.contains(truth.task);
     if (awaits_check && truth.condition == Condition::good) truth.since = now;
     if (backends.contains(address)) {
+      truth.has_served = truth.condition == Condition::good;
       check_backend(truth, has_good_backend, now);
     } else {
       check_excluded(truth, has_good_backend, now);
@@ -92,7 +95,8 @@ void Judge::check_backend(const Truth& truth, bool has_good_backend, Duration no
 }
 
 void Judge::check_excluded(const Truth& truth, bool has_good_backend, Duration now) {
-  if (truth.condition != Condition::good || now - truth.since <= kCheckDelay) return;
+  if (truth.condition != Condition::good) return;
+  if (!truth.has_served && now - truth.since <= kCheckDelay) return;
   const auto known = mesos_states_.find(truth.task);
   const std::string state = known == mesos_states_.end() ? "TASK_RUNNING" : known->second;
   if (state == "TASK_RUNNING") {
@@ -106,10 +110,13 @@ void Judge::record(const std::string& rule, const std::string& task, Duration no
   violations_.try_emplace({rule, task}, Period{now, now}).first->second.last = now;
 }
 
-std::set<std::string> Judge::broken_rules() const {
-  std::set<std::string> rules;
-  for (const auto& [key, period] : violations_) rules.insert(key.first);
-  return rules;
+std::set<std::string> Judge::violations() const {
+  std::set<std::string> found;
+  for (const auto& [key, period] : violations_) {
+    const auto& [rule, task] = key;
+    found.insert(task.substr(task.find('-') + 1, kShortUuidLength) + ": " + rule);
+  }
+  return found;
 }
 
 std::string Judge::report() const {

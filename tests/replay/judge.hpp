@@ -16,6 +16,7 @@ namespace muster::testing::replay {
 ///   Mesos reports it as unreachable, it is required only while no other backend is good. The delay
 ///   starts when Marathon stops reporting the task as unready, because readiness checks can be
 ///   slow.
+/// - A good backend gets no new delay: it stays a backend, also across a leader change.
 /// - A task that fails its health check is no backend after kCheckDelay.
 /// - Any other bad task is a backend only while no backend is good. A task that has stopped
 ///   listening may remain for kExitDelay. A task that has never listened gets no such allowance.
@@ -34,8 +35,9 @@ class Judge {
   /// `backends` are the addresses that receive new connections at `now`, such as "10.0.0.1:31000".
   void check(const std::set<std::string>& backends, Duration now);
 
-  /// Returns the broken rules, such as "an unready task is a backend".
-  std::set<std::string> broken_rules() const;
+  /// Returns the broken rules, each with the start of the task's UUID, such as
+  /// "44bf3d15: an unready task is a backend".
+  std::set<std::string> violations() const;
   /// Returns one line per broken rule and task, with the first and last time.
   std::string report() const;
   /// Returns the number of checks that found a good backend.
@@ -47,6 +49,7 @@ class Judge {
     std::string task;
     Condition condition = Condition::not_listening;
     Duration since{};
+    bool has_served = false;    // as a good backend, in the current condition
     bool has_listened = false;  // before the current condition
   };
   struct Period {

@@ -18,13 +18,16 @@ namespace {
 /// The rules that the daemon is known to break, by history. Any other result fails the test, so a
 /// fix must remove its entry.
 const std::map<std::string, std::set<std::string>> kExpectedFailures{
-    {"check-type-change", {"an unhealthy task is a backend"}},
-    {"delete-lingering", {"an unhealthy task is a backend"}},
-    {"lost-agent-default", {"the last good task is no backend"}},
-    {"stuck-forced", {"an unready task is a backend"}},
-    {"stuck-forced-default", {"an unready task is a backend"}},
-    {"stuck-rollback", {"an unready task is a backend"}},
-    {"stuck-stopped", {"an unready task is a backend", "a task that does not listen is a backend"}},
+    {"check-type-change", {"6a6e3836: an unhealthy task is a backend"}},
+    {"delete-lingering", {"8ab6613b: an unhealthy task is a backend"}},
+    {"lost-agent-default", {"d96feccf: the last good task is no backend"}},
+    {"stuck-forced", {"a72b64df: an unready task is a backend"}},
+    {"stuck-forced-default",
+     {"1fb88c4f: an unready task is a backend", "1fb88c50: an unready task is a backend"}},
+    {"stuck-rollback", {"44bf3d15: an unready task is a backend"}},
+    {"stuck-stopped",
+     {"4c12c405: an unready task is a backend",
+      "40719f93: a task that does not listen is a backend"}},
 };
 
 /// By this time, every history has recorded the first response of each URL, and nothing has
@@ -88,7 +91,7 @@ TEST_CASE("replay: the backends follow the truth in each history of a real Marat
     INFO(name, judge.report());
     const auto expected = kExpectedFailures.find(name);
     const bool must_pass = expected == kExpectedFailures.end();
-    CHECK(judge.broken_rules() == (must_pass ? std::set<std::string>{} : expected->second));
+    CHECK(judge.violations() == (must_pass ? std::set<std::string>{} : expected->second));
     CHECK(judge.checks_with_good_backend() > 0);
   }
 }
@@ -98,7 +101,7 @@ TEST_CASE("replay: a node that misses Marathon's events breaks the rules") {
   std::erase_if(history.lines, [](const Line& line) {
     return line.kind == "marathon_event" || line.kind == "marathon_other_event";
   });
-  CHECK(replay(history).broken_rules().contains("an unhealthy task is a backend"));
+  CHECK(replay(history).violations().contains("a4ed31fd: an unhealthy task is a backend"));
 }
 
 }  // namespace
