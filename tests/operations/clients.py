@@ -19,7 +19,7 @@ from .installation import node_address
 from .model import Path, Probe, Responder
 from .verdict import Result
 
-# Seconds between the requests of one probe. There is only one client of the ingress, so it can be faster.
+# Seconds between the requests or bursts of one probe. There is only one client of the ingress, so it can be faster.
 NODE_INTERVAL = 1.0
 INGRESS_INTERVAL = 0.15
 REQUEST_TIMEOUT = 4  # seconds; TCP repeats an unanswered SYN after 1 and 3 s
@@ -75,6 +75,7 @@ class Clients:
 
     def __init__(self, nodes: Mapping[int, Namespace], outside: Namespace) -> None:
         self.probes: Sequence[Probe] = ()
+        self.bursts: Mapping[Probe, int] = {}  # these probes send this many requests without a pause
         self._networks: dict[int | None, Namespace] = {None: outside, **{node: network for node, network in nodes.items()}}
         self._results: list[Result] = []
         self._lock = threading.Lock()
@@ -114,10 +115,16 @@ class Clients:
                 pending.pop(probe).result()
             for probe in self.probes:
                 if probe not in pending and node == (None if probe.path is Path.INGRESS else probe.node):
-                    pending[probe] = asyncio.create_task(self._record_request(probe))
+                    pending[probe] = asyncio.create_task(self._record_burst(probe, self.bursts.get(probe, 1)))
             await asyncio.sleep(INGRESS_INTERVAL if node is None else NODE_INTERVAL)
 
-    async def _record_request(self, probe: Probe) -> None:
+    async def _record_burst(self, probe: Probe, size: int) -> None:
+        """Sends one request at a time, and stops at the first failure."""
+        for _ in range(size):
+            if (await self._record_request(probe)).responder is None:
+                break
+
+    async def _record_request(self, probe: Probe) -> Result:
         began = time.monotonic()
         try:
             result = Result(probe, began, await asyncio.wait_for(request(probe), REQUEST_TIMEOUT))
@@ -127,3 +134,4 @@ class Clients:
             result = Result(probe, began, None, os.strerror(error.errno) if error.errno else str(error))
         with self._lock:
             self._results.append(result)
+        return result

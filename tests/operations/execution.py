@@ -38,6 +38,7 @@ def run_step(driver: Driver, clients: Clients, step: Step, working: frozenset[Pr
     while not verdict.is_complete():
         time.sleep(0.3)
         verdict.add(clients.take_results())
+        clients.bursts = verdict.bursts()
 
     violations = verdict.violations()
     violations += [Violation(Kind.CRASHED, node, None, how) for node, how in driver.crashed_daemons(step.state).items()]
@@ -46,8 +47,9 @@ def run_step(driver: Driver, clients: Clients, step: Step, working: frozenset[Pr
             required - {violation.probe for violation in violations if violation.probe})
 
 
-def run_sequence(sequence: Sequence, binaries: Binaries, logs: pathlib.Path, on_outcome: Callable[[Outcome], None]) -> list[Outcome]:
-    """Returns the outcome of each step that ran, and saves the cluster's logs."""
+def run_sequence(sequence: Sequence, binaries: Binaries, logs: pathlib.Path, on_outcome: Callable[[Outcome], None],
+                 has_failed: Callable[[Outcome], bool]) -> list[Outcome]:
+    """Returns the outcome of each step that ran, and saves the cluster's logs. Only failed steps end the run early."""
     steps = sequence.steps()
     outcomes: list[Outcome] = []
     working: frozenset[Probe] = frozenset()
@@ -57,7 +59,7 @@ def run_sequence(sequence: Sequence, binaries: Binaries, logs: pathlib.Path, on_
                 outcome, working = run_step(driver, clients, step, working)
                 outcomes.append(outcome)
                 on_outcome(outcome)
-                if sum(bool(one.violations) for one in outcomes[-MAX_FAILED_STEPS_IN_A_ROW:]) == MAX_FAILED_STEPS_IN_A_ROW:
+                if sum(map(has_failed, outcomes[-MAX_FAILED_STEPS_IN_A_ROW:])) == MAX_FAILED_STEPS_IN_A_ROW:
                     break
         finally:
             driver.save_logs(logs)

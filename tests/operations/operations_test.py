@@ -1,10 +1,14 @@
 """Unit tests of the operations test. They need no cluster."""
 
+import asyncio
 import dataclasses
+import random
+from unittest import mock
 
 import pytest
 
 from operations import model
+from operations.clients import Clients
 from operations.comparison import compare
 from operations.execution import Outcome
 from operations.expected_failures import EXPECTED_FAILURES, ExpectedFailure, absent_failures, find_expected, is_step
@@ -12,6 +16,7 @@ from operations.fixed_sequences import FIXED_SEQUENCES
 from operations.model import Expectation, Path, Probe, Responder
 from operations.sequences import KINDS, PATTERN, generate, parse
 from operations.shrinking import shrink
+from operations.trial import Settings, Trial
 from operations.verdict import Kind, Result, Verdict, Violation
 
 INGRESS = Probe(1, Path.INGRESS, "shop")
@@ -118,32 +123,66 @@ def judge(responders, uninterrupted=(), done=0.0, required=True):
 
 
 @pytest.mark.parametrize("responders, expected", [
-    ([BLUE] * 2, (False, [])),
-    ([BLUE] * 3, (True, [])),
-    ([BLUE] * 3 + [None], (False, [])),
-    ([None] * 20 + [BLUE] * 3, (True, [])),
+    ([BLUE] * 24, (False, [])),
+    ([BLUE] * 25, (True, [])),
+    ([BLUE] * 3 + [None] + [BLUE] * 49, (False, [])),
+    ([None] * 20 + [BLUE] * 50, (True, [])),
     ([None] * 21, (True, [Kind.UNAVAILABLE])),
     ([BLUE, GREEN] * 11, (True, [Kind.UNWANTED])),
-    ([BLUE._replace(port="admin")] + [BLUE] * 3, (True, [Kind.MISROUTED])),
-    ([BLUE._replace(service="api")] + [BLUE] * 3, (True, [Kind.MISROUTED])),
+    ([BLUE._replace(port="admin")] + [BLUE] * 50, (True, [Kind.MISROUTED])),
+    ([BLUE._replace(service="api")] + [BLUE] * 50, (True, [Kind.MISROUTED])),
 ])
 def test_results_are_judged_by_the_settling_time(responders, expected):
     assert judge(responders) == expected
 
 
 def test_results_from_before_the_end_of_the_action_do_not_complete_a_step():
-    assert judge([BLUE] * 10, done=9) == (False, [])
+    assert judge([BLUE] * 30, done=9) == (False, [])
 
 
 def test_a_long_interruption_fails_only_a_step_that_should_cause_none():
-    assert judge([None] * 9 + [BLUE] * 3, uninterrupted=[VIP]) == (True, [Kind.INTERRUPTED])
-    assert judge([None] * 8 + [BLUE] * 3, uninterrupted=[VIP]) == (True, [])
-    assert judge([None] * 9 + [BLUE] * 3) == (True, [])
+    assert judge([None] * 9 + [BLUE] * 50, uninterrupted=[VIP]) == (True, [Kind.INTERRUPTED])
+    assert judge([None] * 8 + [BLUE] * 50, uninterrupted=[VIP]) == (True, [])
+    assert judge([None] * 9 + [BLUE] * 50) == (True, [])
 
 
 def test_a_deleted_app_must_stop_responding():
     assert judge([BLUE] + [None] * 3, required=False) == (True, [])
     assert judge([BLUE] * 21, required=False) == (True, [Kind.UNWANTED])
+
+
+def simulate_step(respond, settling=20):
+    """Sends one request or burst per second, as a node's client does. Returns the violations and the duration."""
+    verdict = Verdict({VIP: Expectation(True, frozenset({BLUE}))}, (), 0, settling)
+    second = 0
+    while not verdict.is_complete():
+        second += 1
+        for index in range(verdict.bursts().get(VIP, 1)):
+            responder = respond(second)
+            verdict.add([Result(VIP, second + index / 100, responder)])
+            if responder is None:
+                break
+    return verdict.violations(), second
+
+
+@pytest.mark.parametrize("wrong, rate, settling", [(None, 0.2, 20), (None, 0.2, 45), (None, 0.5, 20), (GREEN, 0.2, 20)])
+def test_a_lasting_partial_failure_is_detected_in_99_percent_of_steps(wrong, rate, settling):
+    generator = random.Random(1)
+    steps = [simulate_step(lambda second: wrong if generator.random() < rate else BLUE, settling) for _ in range(500)]
+    assert sum(bool(violations) for violations, _ in steps) >= 495
+
+
+@pytest.mark.parametrize("outage", [0, 5, 20])
+def test_a_step_ends_three_seconds_after_the_last_failure(outage):
+    assert simulate_step(lambda second: BLUE if second > outage else None) == ([], outage + 3)
+
+
+@pytest.mark.parametrize("responses, expected", [([BLUE] * 9, [BLUE] * 5), ([BLUE, OSError("refused"), BLUE], [BLUE, None])])
+def test_a_burst_ends_at_its_size_or_at_the_first_failure(monkeypatch, responses, expected):
+    monkeypatch.setattr("operations.clients.request", mock.AsyncMock(side_effect=responses))
+    clients = Clients({}, None)
+    asyncio.run(clients._record_burst(VIP, 5))
+    assert [result.responder for result in clients._results] == expected
 
 
 # Comparison and expected failures
@@ -192,6 +231,50 @@ def test_an_expected_failure_that_does_not_occur_is_reported(known_fault):
 
 def test_expected_failures_refer_to_existing_sequences():
     assert {name for expected in EXPECTED_FAILURES for name in expected.sequences} <= set(FIXED_SEQUENCES)
+
+
+# Trials
+
+SCALING = parse("scale:shop:1 scale:api:1 scale:shop:2 scale:api:2 delete:api")
+
+
+def run_failing_trial(monkeypatch, directory, failing="candidate", expect_regression=False):
+    """Every step fails on one of the two daemons. Returns whether the trial passed, and the steps that ran on the candidate."""
+    steps = []
+
+    def run_step(driver, clients, step, working):
+        if driver.daemon == "candidate":
+            steps.append(step)
+        return failure(step) if driver.daemon == failing else Outcome(step), working
+
+    def make_driver(state, binaries):
+        driver = mock.MagicMock(daemon=binaries.tested.name)
+        driver.__enter__.return_value = driver
+        return driver
+
+    monkeypatch.setattr("operations.execution.Driver", make_driver)
+    monkeypatch.setattr("operations.execution.Clients", mock.MagicMock())
+    monkeypatch.setattr("operations.execution.run_step", run_step)
+    settings = Settings(directory / "candidate", directory / "baseline", directory, 0, expect_regression, False)
+    return Trial("trial", SCALING, settings).run(), len(steps)
+
+
+def test_expected_failures_do_not_end_a_sequence(monkeypatch, tmp_path, known_fault):
+    monkeypatch.setattr("operations.expected_failures.EXPECTED_FAILURES", (dataclasses.replace(known_fault, applies=lambda *_: True),))
+    assert run_failing_trial(monkeypatch, tmp_path) == (True, len(SCALING.steps()))
+
+
+def test_three_unexpected_failures_in_a_row_end_and_fail_a_sequence(monkeypatch, tmp_path, known_fault):
+    assert run_failing_trial(monkeypatch, tmp_path) == (False, 3)
+
+
+def test_a_known_regression_does_not_end_a_sequence(monkeypatch, tmp_path, known_fault):
+    assert run_failing_trial(monkeypatch, tmp_path, expect_regression=True) == (True, len(SCALING.steps()))
+
+
+def test_a_baseline_that_ends_early_is_reported(monkeypatch, tmp_path, known_fault, capsys):
+    assert run_failing_trial(monkeypatch, tmp_path, failing="baseline") == (True, len(SCALING.steps()))
+    assert "the comparison is incomplete" in capsys.readouterr().out
 
 
 # Shrinking

@@ -13,6 +13,15 @@ from .model import Expectation, Probe, Responder, is_misrouted
 QUIET_TIME = 2.5
 QUIET_REQUESTS = 3
 
+# A probe that must succeed needs a longer series, which reveals a partial failure such as one dead backend. If 20% of
+# requests fail, 25 in a row succeed with a probability of 0.4%. Each wrong result starts another attempt at a series,
+# so these attempts must be much less likely to succeed by chance.
+FIRST_SERIES_REQUESTS = 25
+LATER_SERIES_REQUESTS = 50
+
+# After this many right results in a row, the client sends the rest of the series in one burst.
+REQUESTS_BEFORE_BURST = 2
+
 # An interruption is an unbroken series of failures of at least this many seconds and requests. A machine that stalls
 # causes only one failure, because a probe has one request at a time.
 INTERRUPTION_TIME = 8.0
@@ -60,23 +69,38 @@ class Verdict:
         self._expectations, self._uninterrupted = expectations, frozenset(uninterrupted)
         self._done, self._deadline = done, done + settling
         self._results: dict[Probe, list[Result]] = collections.defaultdict(list)
+        self._wrong_results: dict[Probe, list[Result]] = {probe: [] for probe in expectations}
 
     def add(self, results: Iterable[Result]) -> None:
         for result in results:
             self._results[result.probe].append(result)
+            if result.probe in self._expectations and not self._expectations[result.probe].accepts(result.responder):
+                self._wrong_results[result.probe].append(result)
 
-    def _wrong_results(self, probe: Probe) -> list[Result]:
-        return [result for result in self._results[probe] if not self._expectations[probe].accepts(result.responder)]
+    def _quiet_series(self, probe: Probe) -> list[float]:
+        """Returns the times of the requests since the end of the action or the last wrong result, relative to that moment."""
+        since = max([self._done, *(result.began for result in self._wrong_results[probe][-1:])])
+        return [result.began - since for result in self._results[probe] if result.began > since]
+
+    def _needed_requests(self, probe: Probe) -> int:
+        if not self._expectations[probe].required:
+            return QUIET_REQUESTS
+        return LATER_SERIES_REQUESTS if self._wrong_results[probe] else FIRST_SERIES_REQUESTS
 
     def _has_settled(self, probe: Probe) -> bool:
-        since = max([self._done, *(result.began for result in self._wrong_results(probe))])
-        quiet = [result.began for result in self._results[probe] if result.began > since]
-        if not self._expectations[probe].required and not self._wrong_results(probe):
+        quiet = self._quiet_series(probe)
+        if not self._expectations[probe].required and not self._wrong_results[probe]:
             return bool(quiet)  # these requests may all time out, so a series would take long
-        return len(quiet) >= QUIET_REQUESTS and quiet[-1] - since >= QUIET_TIME
+        return len(quiet) >= self._needed_requests(probe) and quiet[-1] >= QUIET_TIME
 
     def _late_result(self, probe: Probe) -> Result | None:
-        return next((result for result in self._wrong_results(probe) if result.began > self._deadline), None)
+        return next((result for result in self._wrong_results[probe] if result.began > self._deadline), None)
+
+    def bursts(self) -> dict[Probe, int]:
+        """Returns the probes that appear to work but have not settled, and the number of requests that each still needs."""
+        counts = {probe: len(self._quiet_series(probe)) for probe in self._expectations if not self._late_result(probe)}
+        return {probe: self._needed_requests(probe) - count for probe, count in counts.items()
+                if REQUESTS_BEFORE_BURST <= count < self._needed_requests(probe)}
 
     def is_complete(self) -> bool:
         """Returns true if each probe has either settled, or had a wrong result after the settling time."""
@@ -84,7 +108,7 @@ class Verdict:
 
     def settling_time(self) -> float:
         """Returns the seconds from the end of the action to the last wrong result."""
-        return max([0, *(result.began - self._done for probe in self._expectations for result in self._wrong_results(probe))])
+        return max([0, *(result.began - self._done for probe in self._expectations for result in self._wrong_results[probe])])
 
     def _interruption(self, probe: Probe) -> list[Result]:
         for failed, group in itertools.groupby(self._results[probe], lambda result: result.responder is None):
