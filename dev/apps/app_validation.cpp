@@ -108,6 +108,8 @@ void check_schema(const Field& definition, Violations& out) {
   const Field id = definition["id"];
   id.require(id.exists(), "error.path.missing", out);
   id.require(resolve_path(id.text(), "").has_value(), "error.pattern", out);
+  const Field cmd = definition["cmd"];
+  cmd.require(!cmd.is_text() || !cmd.text().empty(), "error.minLength", out);
   for (const Field& name : members(definition["networks"].items(), "name")) {
     check_name(name, "-_", out);
   }

@@ -536,9 +536,7 @@ std::optional<std::string> Launcher::kill(const std::string& app_id, unsigned in
 }
 
 bool Launcher::scale(const std::string& app_id, unsigned instances) {
-  const AppRecord* record = context_.marathon.find_app(absolute_id(app_id));
-  if (record == nullptr) return false;
-  if (record->app().instances == instances) return true;
+  if (context_.marathon.find_app(absolute_id(app_id)) == nullptr) return false;
   (void)context_.marathon.scale(absolute_id(app_id), instances, {.now = wall_now(), .force = true});
   apply_change();
   return true;

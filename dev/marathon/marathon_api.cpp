@@ -53,14 +53,25 @@ ApiResponse event_stream_response(const ApiRequest& request) {
   return out;
 }
 
+ApiResponse app_list_response(const std::string& target, const Marathon& marathon) {
+  for (const std::string filter : {"id", "label", "cmd"}) {
+    if (!query_value(target, filter).empty()) {
+      return unsupported_response(400, "the filter '" + filter + "' of GET /v2/apps");
+    }
+  }
+  return json_answer(marathon_apps(marathon, embeds(target, "tasks"), embeds(target, "readiness")));
+}
+
 ApiResponse app_response(const std::string& path, const Marathon& marathon, bool with_readiness) {
   constexpr std::string_view kTasks = "/tasks";
   std::string id = path.substr(kApps.size());
   const bool tasks = id.ends_with(kTasks) && !marathon.apps().contains(id);
   if (tasks) id.resize(id.size() - kTasks.size());
   const auto found = marathon.apps().find(id);
-  if (found == marathon.apps().end() || !found->second.is_listed())
-    return not_found_response(id, false);
+  if (found == marathon.apps().end() || !found->second.is_listed()) {
+    return is_app_resource(marathon, id, "versions") ? unsupported_response(405, "GET " + path)
+                                                     : not_found_response(id, false);
+  }
   return json_answer(tasks ? marathon_tasks(marathon, id)
                            : marathon_app(found->second, with_readiness));
 }
@@ -102,12 +113,9 @@ ApiResponse route(const ApiRequest& request, Marathon& marathon, const MarathonI
   if (path == "/v2/leader") return json_answer("{\"leader\":\"" + identity.leader + "\"}");
   if (path == "/v2/events") return event_stream_response(request);
   if (path == "/v2/tasks") return json_answer(marathon_tasks(marathon, ""));
-  const bool with_readiness = embeds(request.target, "readiness");
-  if (path == kApps) {
-    return json_answer(marathon_apps(marathon, embeds(request.target, "tasks"), with_readiness));
-  }
+  if (path == kApps) return app_list_response(request.target, marathon);
   if (path.starts_with(std::string{kApps} + "/"))
-    return app_response(path, marathon, with_readiness);
+    return app_response(path, marathon, embeds(request.target, "readiness"));
   return message_response(500, "HTTP 404 Not Found");  // as in Marathon 1.6 and later
 }
 
@@ -139,6 +147,17 @@ ApiResponse message_response(int status, std::string_view text) {
 
 ApiResponse not_found_response(const std::string& id, bool is_pod) {
   return message_response(404, (is_pod ? "Pod '" : "App '") + id + "' does not exist");
+}
+
+ApiResponse unsupported_response(int status, const std::string& feature) {
+  return message_response(status, "muster-dev's Marathon does not support " + feature +
+                                      "; see docs/development-cluster.md");
+}
+
+bool is_app_resource(const Marathon& marathon, const std::string& path,
+                     const std::string& resource) {
+  const std::size_t id_size = (path + "/").rfind("/" + resource + "/");
+  return id_size != std::string::npos && marathon.find_app(path.substr(0, id_size)) != nullptr;
 }
 
 ApiResponse jetty_error(int status, const std::string& target, const std::string& reason) {

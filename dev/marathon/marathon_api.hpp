@@ -33,6 +33,11 @@ std::optional<double> election_seconds(const std::string& target);
 ApiResponse json_response(int status, std::string body);
 ApiResponse message_response(int status, std::string_view text);
 ApiResponse not_found_response(const std::string& id, bool is_pod);
+/// `feature` names what the emulator lacks, such as a method and a path.
+ApiResponse unsupported_response(int status, const std::string& feature);
+/// Returns true if `path` is the ID of an existing app, followed by `/resource` or `/resource/...`.
+bool is_app_resource(const Marathon& marathon, const std::string& path,
+                     const std::string& resource);
 /// Returns the decoded value of a query parameter, or an empty string.
 std::string query_value(const std::string& target, std::string_view name);
 /// Returns the 401 response for missing or wrong credentials.

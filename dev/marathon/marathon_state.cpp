@@ -4,6 +4,8 @@
 #include <set>
 #include <utility>
 
+#include <boost/json/parse.hpp>
+
 #include "base/assert.hpp"
 #include "dev/marathon/marathon_instances.hpp"
 #include "dev/marathon/marathon_json.hpp"
@@ -30,10 +32,19 @@ void fill_service_ports(App& app, std::set<std::uint16_t>& used) {
   }
 }
 
+/// Returns the definition as the API shows it, where defaults and the order of keys do not matter,
+/// together with the settings that only muster-dev has.
+boost::json::value normalized_definition(const App& app) {
+  return boost::json::array{
+      boost::json::parse(marathon_definition({.app = app, .configured = "", .scaled = ""})),
+      app.stand_in, app.has_discovery, app.id_template, app.name_template};
+}
+
 bool differs_only_in_scale(App changed, const App& current) {
   changed.instances = current.instances;
   changed.version = current.version;
-  return changed == current;
+  if (!changed.containers.empty() || !current.containers.empty()) return changed == current;
+  return normalized_definition(changed) == normalized_definition(current);
 }
 
 /// Returns `app` as the successor of `current`, which is null for a new app.

@@ -1,11 +1,13 @@
 #include "dev/marathon/marathon_write_api.hpp"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 
+#include "base/text.hpp"
 #include "dev/apps/app_validation.hpp"
 #include "dev/json_writer.hpp"
 #include "dev/marathon/marathon_json.hpp"
@@ -32,6 +34,25 @@ json::object merged_definition(const App& current, const json::object& update) {
     if (!field.value().is_null()) merged[field.key()] = field.value();
   }
   return merged;
+}
+
+/// Returns true if the update sets `key`, and no other field except the ID.
+bool sets_only(const json::object& update, std::string_view key) {
+  const json::value* value = update.if_contains(key);
+  return value != nullptr && !value->is_null() &&
+         std::ranges::all_of(update, [key](const auto& field) {
+           return field.key() == key || field.key() == "id" || field.value().is_null();
+         });
+}
+
+/// Returns the app or pod whose ID would also be a group's if `added` were created, or null.
+const App* find_group_conflict(const Marathon& marathon, const App& added) {
+  for (const auto& [id, record] : marathon.apps()) {
+    if (record.deleted) continue;
+    if (added.id.starts_with(id + "/")) return &record.app();
+    if (id.starts_with(added.id + "/")) return &added;
+  }
+  return nullptr;
 }
 
 ApiResponse invalid_response(int status, const std::string& path, const std::string& error) {
@@ -72,7 +93,7 @@ class WriteRequest {
         path_{path_of(request.target)},
         is_pod_{path_.starts_with("/v2/pods")},
         change_{.now = now,
-                .force = query_value(request.target, "force") == "true",
+                .force = ascii_lower(query_value(request.target, "force")) == "true",
                 .client = request.peer} {}
 
   ApiResponse respond() {
@@ -87,13 +108,13 @@ class WriteRequest {
     if (path_.starts_with(collection + "/")) {
       const std::string id = path_.substr(collection.size());
       if (method == "PUT") return put(id);
-      if (method == "DELETE") return remove(id);
+      const bool kills_tasks = find(id) == nullptr && is_app_resource(marathon_, id, "tasks");
+      if (method == "DELETE" && !kills_tasks) return remove(id);
       if (method == "POST" && !is_pod_ && id.ends_with(kRestart)) {
         return restart(id.substr(0, id.size() - kRestart.size()));
       }
     }
-    return message_response(405, "muster-dev's Marathon does not support " + method + " " + path_ +
-                                     "; see docs/development-cluster.md");
+    return unsupported_response(405, method + " " + path_);
   }
 
  private:
@@ -109,12 +130,14 @@ class WriteRequest {
     json::value body = json::parse(request_.body, error);
     if (error || !body.is_object()) return invalid_response(400, "/", "expected a JSON object");
     const AppRecord* record = find(id);
-    // An app from a file may break Marathon's rules, and can still be scaled.
-    const bool is_scaling = record != nullptr && body.get_object().size() == 1 &&
-                            body.get_object().contains("instances");
-    if (record != nullptr && !is_pod_ && query_value(request_.target, "partialUpdate") != "false") {
-      body = merged_definition(record->app(), body.get_object());
+    if (record != nullptr && sets_only(body.get_object(), "version")) {
+      return unsupported_response(422, "deploying a stored version, so send the full definition");
     }
+    const bool is_partial = record != nullptr && !is_pod_ &&
+                            ascii_lower(query_value(request_.target, "partialUpdate")) != "false";
+    // An app from a file may break Marathon's rules, and can still be scaled.
+    const bool is_scaling = is_partial && sets_only(body.get_object(), "instances");
+    if (is_partial) body = merged_definition(record->app(), body.get_object());
     if (!id.empty()) body.get_object()["id"] = id;
     body.get_object().erase("version");
     if (const auto rejection = is_scaling ? std::nullopt : marathon_rejection(body)) {
@@ -137,6 +160,11 @@ class WriteRequest {
     const bool exists = marathon_.find_app(id) != nullptr;
     if (exists && (path_id.empty() || find(id) == nullptr)) {
       return message_response(409, "An app with id [" + id + "] already exists.");
+    }
+    if (const App* conflict = exists ? nullptr : find_group_conflict(marathon_, *app)) {
+      const std::string kind = conflict->containers.empty() ? "Applications" : "Pods";
+      return invalid_response(422, "/",
+                              "Groups and " + kind + " may not have the same identifier.");
     }
     change_.uri = path_;
     const ChangeResult change = marathon_.put(std::move(*app), change_);

@@ -400,6 +400,11 @@ def case_deploy():
         until("the standby leads", lambda: request("GET", "/leader") == (200, {"leader": "10.66.0.251:8080"}))
         equal(deployed_texts(), ["second"] * 2, "the restored version")
 
+        request("PUT", "/apps/web", {"cmd": "exec sleep 1000"})
+        until("both versions run", lambda: states() == ["TASK_RUNNING"] * 4)
+        run("scale", "/web", 2)
+        until("scaling to the same count ends the deployment", lambda: request("GET", "/deployments") == (200, []))
+
         request("PUT", "/apps/web", {"instances": 0})
         equal(deployed_texts(), [], "suspended")
         lingering = "trap 'touch /run/muster-dev/signaled' TERM; touch /run/muster-dev/trapped; while :; do sleep 0.1; done"

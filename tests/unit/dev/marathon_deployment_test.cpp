@@ -66,6 +66,7 @@ TEST_CASE("invalid changes are refused and change nothing") {
       {"PUT", "/v2/apps/web", R"({"upgradeStrategy": {"minimumHealthCapacity": 2}})", 422},
       {"PUT", "/v2/apps/web", R"({"apps": [{"id": "/other", "cmd": "x"}]})", 422},
       {"POST", "/v2/apps", R"({"id": "/no-command"})", 422},
+      {"POST", "/v2/apps", R"({"id": "/empty-command", "cmd": ""})", 422},
       {"POST", "/v2/apps", pod, 422},
       {"POST", "/v2/apps", R"({"id": "/web", "cmd": "y"})", 409},
       {"PUT", "/v2/pods/web", pod, 409},
@@ -102,6 +103,73 @@ TEST_CASE("an update keeps omitted fields and service ports, unless partialUpdat
 
   driver.send("PUT", "/v2/apps/web?force=true&partialUpdate=false", R"({"cmd": "z"})");
   CHECK(get(driver, "/v2/apps/web").at_pointer("/app/labels").as_object().empty());
+}
+
+TEST_CASE("boolean parameters ignore case") {
+  MarathonDriver driver;
+  driver.add(R"({"id": "/web", "cmd": "x", "labels": {"a": "b"}})");
+  CHECK(driver.send("PUT", "/v2/apps/web?force=False", R"({"cmd": "y"})").status == 409);
+  CHECK(
+      driver.send("PUT", "/v2/apps/web?force=True&partialUpdate=False", R"({"cmd": "y"})").status ==
+      200);
+  CHECK(driver.marathon.find_app("/web")->app().labels.empty());
+}
+
+TEST_CASE("unsupported requests say so and change nothing") {
+  MarathonDriver driver;
+  const TaskRef task = run_web(driver);
+  const json::value before = get(driver, "/v2/apps");
+  const auto check_refusal = [](const ApiResponse& response, int status) {
+    CHECK(response.status == status);
+    CHECK_MESSAGE(response.body.find("does not support") != std::string::npos, response.body);
+  };
+  for (const std::string filter : {"id", "label", "cmd"}) {
+    check_refusal(driver.send("GET", "/v2/apps?" + filter + "=other"), 400);
+  }
+  check_refusal(driver.send("DELETE", "/v2/apps/web/tasks"), 405);
+  check_refusal(driver.send("DELETE", "/v2/apps/web/tasks/" + task.task_id), 405);
+  check_refusal(driver.send("GET", "/v2/apps/web/versions"), 405);
+  check_refusal(driver.send("GET", "/v2/apps/web/versions/2026-01-01T00:00:00.000Z"), 405);
+  for (const char* body :
+       {R"({"version": "2026-01-01T00:00:00.000Z"})",
+        R"({"id": "/web", "cmd": null, "version": "2026-01-01T00:00:00.000Z"})"}) {
+    check_refusal(driver.send("PUT", "/v2/apps/web", body), 422);
+  }
+  CHECK(driver.send("GET", "/v2/apps/other/versions").status == 404);
+  CHECK(get(driver, "/v2/apps") == before);
+}
+
+TEST_CASE("an app from a file can be scaled although Marathon would reject it") {
+  MarathonDriver driver;
+  driver.add(R"({"id": "/w"})");
+  CHECK(driver.send("PUT", "/v2/apps/w?force=true", R"({"id": "/w", "instances": 2})").status ==
+        200);
+  CHECK(driver.instances("/w").size() == 2);
+  CHECK(driver.send("PUT", "/v2/apps/w?force=true&partialUpdate=false", R"({"instances": 3})")
+            .status == 422);
+}
+
+TEST_CASE("an app cannot have the ID of a group") {
+  MarathonDriver driver;
+  const auto create = [&driver](const std::string& id) {
+    return driver.send("PUT", "/v2/apps" + id, R"({"cmd": "x"})").status;
+  };
+  REQUIRE(create("/shop/web") == 201);
+  CHECK(create("/shop") == 422);
+  CHECK(create("/shop/web/a/b") == 422);
+  CHECK(create("/shop/web2") == 201);
+  driver.send("DELETE", "/v2/apps/shop/web?force=true");
+  CHECK(create("/shop/web/a") == 201);
+}
+
+TEST_CASE("the order of labels and variables is no change, but musterDev is") {
+  MarathonDriver driver;
+  run_web(driver, R"("labels": {"a": "1", "b": "2"}, "env": {"A": "1", "B": "2"})");
+  driver.send("PUT", "/v2/apps/web",
+              R"({"labels": {"b": "2", "a": "1"}, "env": {"B": "2", "A": "1"}})");
+  CHECK(driver.instances("/web").size() == 1);
+  driver.send("PUT", "/v2/apps/web", R"({"musterDev": {"discoveryInfo": false}})");
+  CHECK(driver.instances("/web").size() == 2);
 }
 
 TEST_CASE("stand-ins replace the commands of apps that are deployed through the API") {

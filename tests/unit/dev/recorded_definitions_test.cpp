@@ -2,6 +2,7 @@
 // normalized definition, and the tasks and executors in Mesos.
 
 #include <algorithm>
+#include <filesystem>
 #include <fstream>
 #include <iterator>
 #include <map>
@@ -269,7 +270,51 @@ Facts differences_from(const json::value& recording) {
   return differences(std::move(real), std::move(emulated));
 }
 
+// ---- Round trips --------------------------------------------------------------------------------
+
+/// Reads each app and pod of a file from the API, sends it back, and expects no new version.
+void check_round_trips(const std::string& definitions) {
+  const auto file = parse_apps(definitions);
+  REQUIRE(file.has_value());
+  for (const App& app : file->apps) {
+    CAPTURE(app.id);
+    MarathonDriver driver;
+    const std::string version = driver.marathon.put(app, {.now = driver.now})->version;
+    driver.marathon.store(driver.now);
+    const bool is_pod = !app.containers.empty();
+    const std::string url = (is_pod ? "/v2/pods" : "/v2/apps") + app.id;
+    const json::value response = json::parse(driver.send("GET", url).body);
+    json::object definition = (is_pod ? response : response.at("app")).as_object();
+    definition.erase("version");
+    for (const char* query : {"", "?partialUpdate=false"}) {
+      if (const auto& deployment = driver.marathon.find_app(app.id)->deployment) {
+        driver.marathon.stop_deployment(std::string{deployment->id}, driver.now);
+      }
+      const ApiResponse update = driver.send("PUT", url + query, json::serialize(definition));
+      CHECK_MESSAGE(update.status == 200, update.body);
+    }
+    CHECK(driver.marathon.find_app(app.id)->app().version == version);
+  }
+}
+
 }  // namespace
+
+TEST_CASE("sending back a recorded definition deploys nothing") {
+  for (const json::value& recording : read_marathon_recording("definitions")) {
+    if (!recording.as_object().contains("normalized")) continue;
+    CAPTURE(text(recording, "/name"));
+    check_round_trips(json::serialize(recording.at("sent")));
+  }
+}
+
+TEST_CASE("sending back an example's definition deploys nothing") {
+  const std::filesystem::path examples = std::filesystem::path{source_dir()} / "examples";
+  for (const auto& entry : std::filesystem::directory_iterator{examples}) {
+    if (entry.path().extension() != ".json") continue;
+    std::ifstream file{entry.path()};
+    check_round_trips({std::istreambuf_iterator<char>{file}, {}});
+  }
+}
 
 TEST_CASE("the emulator treats each recorded definition as Marathon did") {
   const std::vector<json::value> recordings = read_marathon_recording("definitions");
