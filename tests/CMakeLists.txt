@@ -2,7 +2,7 @@
 #
 # Further labels:
 #   unit, sim, scenario, e2e, fuzz       the kind of test
-#   asan, threads                        CI also runs the test under ASan and UBSan, or under TSan
+#   asan, threads                        tests/stage also runs the test under ASan and UBSan, or under TSan
 #   timing, bpf, vm, docker, page, alerts, long  tests/run leaves the test to tests/stage, like those of the area hosts
 #
 # A test skips by printing "SKIPPED: reason" and exiting with status 77 before its first check.
