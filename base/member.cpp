@@ -1,6 +1,6 @@
 #include "base/member.hpp"
 
-#include <algorithm>
+#include <set>
 
 namespace muster {
 
@@ -38,22 +38,16 @@ bool Member::tag_contains(std::string_view key, std::string_view text) const {
 }
 
 void erase_replaced(std::vector<Member>& members) {
-  // The dead are few: what they have is what is looked for.
-  std::map<Endpoint, std::uint32_t> epochs;  // of the latest that lives there; 0: nobody
+  // Epochs are not compared, because those of different nodes come from different clocks.
+  std::set<Endpoint> taken;
   for (const Member& member : members) {
-    if (member.status != MemberStatus::alive && !member.endpoints.empty()) {
-      epochs.emplace(member.endpoints.front(), 0);
+    if (member.status == MemberStatus::alive && !member.endpoints.empty()) {
+      taken.insert(member.endpoints.front());
     }
   }
-  if (epochs.empty()) return;
-  for (const Member& member : members) {
-    if (member.status != MemberStatus::alive || member.endpoints.empty()) continue;
-    const auto place = epochs.find(member.endpoints.front());
-    if (place != epochs.end()) place->second = std::max(place->second, member.epoch);
-  }
-  std::erase_if(members, [&](const Member& member) {
+  std::erase_if(members, [&taken](const Member& member) {
     return member.status != MemberStatus::alive && !member.endpoints.empty() &&
-           member.epoch < epochs.at(member.endpoints.front());
+           taken.contains(member.endpoints.front());
   });
 }
 

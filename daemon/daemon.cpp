@@ -72,8 +72,6 @@ struct Handover {
   std::vector<UniqueFd> dns_sockets;  // queries wait in them instead of being refused
   AddressPolicy address_policy;
   RestartBackoff driver_restarts;
-  std::optional<cluster::MesosFingerprint> mesos_cluster;  // set if the node changes clusters
-  std::optional<StopSignals> stop_signals;  // set only while a restart is in progress
 };
 
 std::atomic<bool> reload_deferred{false};
@@ -112,7 +110,7 @@ class Daemon {
                       {.deliver = [this](const ClusterDelta& delta) { deliver(delta); },
                        .before_timer = [this] { mesos_.report_master_activity(); },
                        .zones = [this] { return dns_.zones(); }}};
-  GossipModule gossip_{runtime_, state_, handover_.mesos_cluster};
+  GossipModule gossip_{runtime_, state_};
   AddressModule address_{runtime_, gossip_, handover_.address_policy};
   ConfigModule config_{runtime_, gossip_, load_config_};
   MesosModule mesos_{runtime_, state_, gossip_};
@@ -183,11 +181,9 @@ bool Daemon::open_sockets() {
 bool Daemon::restore() {
   spdlog::info("muster {} is starting", kVersion);
   edge_.remove_stale_config();
-  const bool loads_state = !gossip_.has_changed_cluster();
-  if (loads_state) dns_.serve_cached_zones();
+  dns_.serve_cached_zones();
   auto taking_over = std::async(std::launch::async, [this] { return lb_.take_over_kernel(); });
-  std::optional<ClusterDelta> restored;
-  if (loads_state) restored = state_.restore([this](const auto& parts) { dns_.build_from(parts); });
+  const auto restored = state_.restore([this](const auto& parts) { dns_.build_from(parts); });
   const bool has_saved_state = restored && !restored->empty();
   const bool usable = taking_over.get() && (has_saved_state || lb_.install_empty_tables());
   if (usable) lb_.check_previous_run();

@@ -14,7 +14,7 @@ muster_test(cluster_exclusions_test LABEL unit
 muster_pytest("stateful apps: a replaced instance does not come back" e2e/stateful_test.py TIMED)
 muster_pytest("task identity: other schedulers, and tasks that Marathon no longer wants" e2e/task_identity_test.py)
 muster_test(cluster_provenance_test LABEL unit SOURCES unit/cluster/provenance_test.cpp DEPENDS muster::cluster::core)
-muster_pytest("provenance: old state and other clusters do not spread" e2e/provenance_test.py)
+muster_pytest("provenance: old state and other clusters do not spread" e2e/provenance_test.py TIMEOUT 600)
 muster_pytest("drain: a drained task gets no connections on any node" e2e/drain_test.py)
 
 muster_test(cluster_sim_test LABEL sim

@@ -230,7 +230,12 @@ int preflight(const std::string& config_file, bool json,
   const bool address = check_own_address(given, out);
   if (!config_file.empty() && std::filesystem::exists(config_file, ignored)) {
     out.section("configuration");
-    const std::vector<std::string> warnings = check_config();
+    std::vector<std::string> warnings = check_config();
+    if (given.gossip.enabled && given.gossip.cluster == Config::Gossip{}.cluster) {
+      warnings.emplace_back(
+          "gossip.cluster has the default name, so only the key separates this cluster from "
+          "others; give each Mesos cluster its own name and key before you deploy it");
+    }
     out.record("good", config_file + ": valid");
     out.text("  " + config_file + ": valid\n");
     for (const std::string& warning : warnings) {

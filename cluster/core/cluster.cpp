@@ -161,6 +161,7 @@ std::shared_ptr<void> Cluster::follow() {
 
 void Cluster::unconfirm() {
   drop_at_.reset();
+  reported_ = {};
   table_.unconfirm();
   reuse_.scan_on_next_start();
 }
@@ -348,6 +349,7 @@ ClusterDelta Cluster::on_timer(TimePoint now, WallTime wall) {
       writes.insert(writes.begin(), expired.begin(), expired.end());
     }
   } else {
+    join(delta, apply(reported_.take_ended(table_, now)));
     if (settled_at_ && now >= *settled_at_) {
       settled_at_.reset();
       complete_ = true;
@@ -377,7 +379,7 @@ std::optional<TimePoint> Cluster::next_deadline() const {
   if (!busy()) consider(reuse_.next_deadline());
   consider(drains_.next_deadline());
   for (const auto& [agent, drop_at] : drop_told_at_) consider(drop_at);
-  if (leading()) consider(next_burial_);
+  consider(leading() ? next_burial_ : reported_.next_deadline());
   if (wants_snapshot_) consider(asked_anew_ ? *asked_anew_ + kAskAnew : last_now_);
   if (may_drop_tasks() && !drop_at_) consider(last_now_);
   if (leading() && !adoption_) consider(editor_->next_deadline());
@@ -419,6 +421,11 @@ ClusterDelta Cluster::loop_back(std::vector<RecordWrite> writes) {
   }
   if (leading() && options_.replicated) {
     mark_complete(writes);
+    if (table_.complete_record()) {
+      append(writes, reported_.unmark_all());
+    } else if (done != nullptr) {
+      append(writes, reported_.mark(*done));
+    }
     append(writes_, std::move(writes));
   }
   return finish(std::move(delta));
@@ -610,6 +617,7 @@ PublisherState Cluster::standing() const noexcept {
 ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint now) {
   last_now_ = now;
   claims_.receive(writes);
+  reported_.receive(writes, now);
   set_own_right(writes);
   const auto is_local = [](const RecordWrite& write) {
     return write.shard.kind == ShardKind::agent_tasks;

@@ -59,6 +59,7 @@
 #include "cluster/core/own_shards.hpp"
 #include "cluster/core/precedence.hpp"
 #include "cluster/core/records.hpp"
+#include "cluster/core/reported_agents.hpp"
 #include "cluster/core/speaker.hpp"
 #include "cluster/core/static_vip_overrides.hpp"
 #include "cluster/core/succession.hpp"
@@ -200,6 +201,10 @@ class Cluster {
 
   /// The members whose status or profile changed. Their hosts' tasks change with them.
   ClusterDelta set_members(std::span<const Member>, TimePoint now);
+  /// Sets the members that belong to another Mesos cluster; see Liveness::set_foreign().
+  void set_foreign_nodes(std::vector<NodeId> nodes) {
+    if (liveness_.set_foreign(std::move(nodes)) && leading()) editor_->hosts_changed();
+  }
   /// What Marathon's own checks say of these tasks from now on; see Checks.
   ClusterDelta set_checked(std::span<const std::pair<TaskKey, Health>>);
   /// What Marathons say of these apps; see Checks::take_apps().
@@ -357,6 +362,7 @@ class Cluster {
   StaticVipOverrides overrides_{table_};
   Terminations terminations_{table_};  // used only while leading
   VipClaims claims_{table_};
+  ReportedAgents reported_;
   EndpointReuse reuse_{
       table_, [this](const TaskKey& key, const TaskRow& row) { return is_unverified(key, row); }};
   std::uint64_t holds_begun_ = 0;  // these two as of the last watch_endpoints()

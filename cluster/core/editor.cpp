@@ -242,11 +242,12 @@ void Editor::sweep_tasks(std::size_t& budget) {
 
 /// Returns true if a task that the snapshot omits has ended while this node missed updates. However
 /// many tasks did so, that is no sign of a faulty master if it lists their agents and frameworks.
+/// That includes a recovering master, which adds an agent and its tasks in one step.
 bool Editor::has_ended_unnoticed(const TaskKey& key, const Entry& task) const {
-  if (recovering_ || (task.seen != kStale && !after_gap_)) return false;
+  if (task.seen != kStale && !after_gap_) return false;
   // A snapshot without any task more likely means that muster has lost its permissions.
   if (observation_->task_count() + observation_->tasks_gone.size() == 0) return false;
-  if (options_.speaker) return true;
+  if (options_.speaker) return !recovering_;
   return task.agent->second.seen == snapshot_ && frameworks_.at(key.framework).seen == snapshot_;
 }
 
@@ -691,6 +692,7 @@ void Editor::adopt_one(const RecordWrite& write, Source source) {
     case RecordKind::marathon_connection:
     case RecordKind::marathon_app_status:
     case RecordKind::marathon_unlisted_task:
+    case RecordKind::reported_agent:
     case RecordKind::checked_task:
     case RecordKind::marathon_app:
     case RecordKind::subnet:

@@ -34,6 +34,11 @@ std::string_view to_string(Role role) noexcept {
   return "follower";
 }
 
+bool is_working_publisher(const Member& member) {
+  return member.status == MemberStatus::alive &&
+         says(member, kRoleKey, to_string(Role::publisher)) && says(member, kReachKey, "yes");
+}
+
 /// The others that take part.
 struct Election::Field {
   struct Other {

@@ -54,6 +54,9 @@ inline constexpr std::string_view kRoleKey = "role";          // to_string(Role)
 inline constexpr std::string_view kObserverKey = "observer";  // "auto", "yes" or "no"
 inline constexpr std::string_view kReachKey = "reach";  // has a master: "yes", "no", "pending"
 
+/// Returns true if the member is alive, publishes, and has a master.
+bool is_working_publisher(const Member& member);
+
 /// Who observes. Among the eligible, the rendezvous hash decides, but whoever holds the seat and
 /// can reach a master keeps it: a node that joins displaces nobody. At most kBurst elections in
 /// quick succession, then one in kPause.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 namespace muster::cluster {
 namespace {
@@ -54,6 +55,7 @@ void Liveness::update(std::span<const Member> members, TimePoint now) {
       known = members_.try_emplace(member.id).first;
     }
     Known& entry = known->second;
+    keep_former_host(entry, member);
     if (rebooted_between(entry.member, member)) {
       // Counted from when it went. If its agent was back before its daemon, Mesos knows by now.
       const MemberStatus before = entry.member.status;
@@ -76,6 +78,18 @@ void Liveness::update(std::span<const Member> members, TimePoint now) {
     }
   }
   judge(now);
+}
+
+/// A dead host stays dead if its node ID appears at another address, as with a clone of its disk.
+/// A live member at the former address overrules the copy of the entry; see dead().
+void Liveness::keep_former_host(const Known& entry, const Member& member) {
+  const Member& former = entry.member;
+  if (!entry.died || former.endpoints == member.endpoints || members_.size() >= kMaxMembers) return;
+  members_.insert_or_assign(NodeId{former.id.str() + '@' + former.address()}, entry);
+}
+
+bool Liveness::set_foreign(std::vector<NodeId> nodes) {
+  return std::exchange(foreign_, std::move(nodes)) != foreign_;
 }
 
 void Liveness::judge(TimePoint now) {
@@ -135,8 +149,9 @@ const Member* Liveness::find(const NodeId& id) const {
 
 bool Liveness::lives(const Agent& agent) const {
   if (down_.covers(agent) || down_.has_rebooted(agent)) return false;
-  return std::any_of(members_.begin(), members_.end(), [&agent](const auto& known) {
+  return std::any_of(members_.begin(), members_.end(), [&](const auto& known) {
     const Member& member = known.second.member;
+    if (std::ranges::binary_search(foreign_, member.id)) return false;
     if (member.status != MemberStatus::alive && member.status != MemberStatus::daemon_down) {
       return false;
     }

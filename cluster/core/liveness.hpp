@@ -62,6 +62,9 @@ class Liveness {
 
   /// The members as they are now; those not named are as they were.
   void update(std::span<const Member>, TimePoint now);
+  /// Sets the sorted IDs of the members that lives() ignores, because their hosts run the tasks of
+  /// another Mesos cluster. Returns true if they have changed.
+  bool set_foreign(std::vector<NodeId> nodes);
   /// To be called at next_deadline().
   void on_timer(TimePoint now) { judge(now); }
   /// As last told; null: not known, or forgotten.
@@ -86,12 +89,14 @@ class Liveness {
     bool shut_down = false;             // died, and had said goodbye
     std::optional<TimePoint> rebooted;  // what ran there went then; for kReboot
   };
+  void keep_former_host(const Known& entry, const Member& member);
   void judge(TimePoint now);
   void expire(TimePoint now);
   void collect();
   DownHosts dead(bool held) const;
 
   std::map<NodeId, Known> members_;
+  std::vector<NodeId> foreign_;
   DownHosts down_;
   std::size_t held_ = 0;
   TimePoint judged_{};

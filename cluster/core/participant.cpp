@@ -3,89 +3,86 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/external_vip.hpp"
-
 namespace muster::cluster {
 
 Participant::Participant(Cluster& cluster, NodeId self, std::string observer, bool alone,
                          std::map<std::string, std::string> metadata, TimePoint now,
-                         IdentityOptions identity)
+                         LeaderOptions leader)
     : cluster_{cluster},
-      identity_{self, std::move(identity), now},
-      standing_{self, now},
+      choice_{self, std::move(leader), now},
+      standing_{self},
       election_{std::move(self), observer != "no", alone, now},
       said_{std::move(metadata)} {
   said_[std::string{kObserverKey}] = std::move(observer);
-  identity_.restore(view_fingerprint());
-  said_[std::string{kProvenanceKey}] = provenance_text();
-}
-
-MesosFingerprint Participant::view_fingerprint() const {
-  std::vector<AgentId> agents;
-  for (const auto& [id, agent] : cluster_.view().agents()) {
-    if (id.str() != kExternalFramework) agents.push_back(id);
-  }
-  return MesosFingerprint::of(agents);
-}
-
-bool Participant::has_current_view(TimePoint now) const {
-  if (cluster_.leading()) return cluster_.is_verified() && !cluster_.busy();
-  const Table& view = cluster_.view();
-  return view.complete_record() && view.agents().size() >= view.complete_record()->agents &&
-         view.all_confirmed() && cluster_.status(now).complete;
-}
-
-std::string Participant::provenance_text() const {
-  Provenance provenance = identity_.provenance();
-  provenance.provisional = standing_.is_provisional();
-  return to_string(provenance);
+  said_[std::string{kReplicaKey}] = to_string(Provenance{});
+  said_[std::string{kLegacyProvenanceKey}] = kLegacyProvisional;
 }
 
 bool Participant::ignores(const Member& publisher) const {
-  return !standing_.is_provisional() && Standing::is_provisional(publisher);
+  return choice_.is_foreign(publisher) ||
+         (standing_.state() == ReplicaState::established &&
+          provenance_of(publisher).state != ReplicaState::established);
+}
+
+std::vector<Member> Participant::without_foreign(std::span<const Member> members) const {
+  std::vector<Member> own;
+  own.reserve(members.size());
+  for (const Member& member : members) {
+    if (!choice_.is_foreign(member)) own.push_back(member);
+  }
+  return own;
 }
 
 Steps Participant::decide(std::span<const Member> members, bool reach, TimePoint now) {
   Steps steps;
-  const bool has_replica = cluster_.view().complete_record().has_value();
-  if (now >= next_view_check_ && has_current_view(now)) {
-    next_view_check_ = now + kViewInterval;
-    identity_.follow_view(view_fingerprint(), cluster_.leading());
+  reach_ = reach;
+  const LeaderChoice::Change change = choice_.update(members, cluster_.leading() && reach, now);
+  steps.query_leader = choice_.take_query(now);
+  cluster_.set_foreign_nodes(choice_.rivals());
+  if (change != LeaderChoice::Change::none) {
+    steps.leaves_cluster = change == LeaderChoice::Change::moved;
+    standing_.reset(ReplicaState::outdated);
+    yield(now, steps);
   }
-  identity_.update(members, rejected_, now);
-  steps.query_agents = identity_.take_query(now);
-  reach_ = reach && !identity_.distrusts_master();
-  const Standing::Self self{cluster_.leading(), reach_, cluster_.is_verified(), has_replica};
-  steps.yield_to = standing_.update(members, self, now);
-  if (steps.yield_to) yield(now, steps);
-  take_role(elect(members, now), now, steps);
+  std::vector<Member> peers = without_foreign(members);
+  const ReplicaState before = standing_.state();
+  if (standing_.update(peers, {cluster_.leading(), reach, cluster_.is_verified()}, now)) {
+    yield(now, steps);
+  }
+  if (!choice_.is_waiting()) take_role(elect(std::move(peers), now), now, steps);
+  // An outdated publisher needs a snapshot to start its provisional replica.
+  const bool became_outdated =
+      before != standing_.state() && standing_.state() == ReplicaState::outdated;
+  if (became_outdated && cluster_.leading() && reach) steps.observe_anew = true;
   announce(now, steps);
   return steps;
 }
 
 /// Holds the election as if the publishers that this node ignores took no part.
-Role Participant::elect(std::span<const Member> members, TimePoint now) {
-  const auto is_ignored = [this](const Member& member) {
+Role Participant::elect(std::vector<Member> members, TimePoint now) {
+  std::erase_if(members, [this](const Member& member) {
     return member.tag(kRoleKey) == to_string(Role::publisher) && ignores(member);
-  };
-  if (std::ranges::none_of(members, is_ignored)) return election_.decide(members, reach_, now);
-  std::vector<Member> others{members.begin(), members.end()};
-  std::erase_if(others, is_ignored);
-  return election_.decide(others, reach_, now);
+  });
+  return election_.decide(members, reach_, now);
 }
 
+/// The node keeps serving its records until the new replica confirms or refutes them.
 void Participant::yield(TimePoint now, Steps& steps) {
-  election_.superseded();  // no election until the cluster's state has arrived
-  if (!cluster_.leading()) cluster_.unconfirm();
-  take_role(Role::follower, now, steps);
+  steps.discard_replica = true;
   steps.read_replica = true;
+  if (!cluster_.leading()) cluster_.unconfirm();
+  if (role_ != Role::publisher) return;
+  election_.superseded();  // no election until the cluster's state has arrived
+  take_role(Role::follower, now, steps);
 }
 
-Steps Participant::agents_listed(const std::optional<MesosFingerprint>& listed, TimePoint now) {
+Steps Participant::leader_queried(const MesosLeader& leader) {
+  choice_.finish_query(leader);
+  // The session is with a former leader, or has failed to identify its master.
+  const MesosLeader& own = choice_.own_leader();
   Steps steps;
-  identity_.query_done(listed, now);
-  steps.observe_anew = needs_snapshot_ && !identity_.distrusts_master();
-  announce(now, steps);
+  steps.observe_anew =
+      cluster_.leading() && reach_ && own.is_known() && own.id != choice_.leader().id;
   return steps;
 }
 
@@ -109,43 +106,62 @@ void Participant::take_role(Role role, TimePoint now, Steps& steps) {
 }
 
 void Participant::announce(TimePoint now, Steps& steps) {
-  steps.restart_in = identity_.next_cluster();
   auto say = said_;
-  say[std::string{kProvenanceKey}] = provenance_text();
+  const ReplicaState state = standing_.state();
+  say[std::string{kReplicaKey}] = to_string(Provenance{state, choice_.leader()});
+  // Release 0.4.0 would rather have no publisher than a provisional one, so the flag lasts only
+  // until this node has met the others, and could yield to theirs.
+  const bool flagged = state == ReplicaState::outdated ||
+                       (state == ReplicaState::provisional && standing_.is_alone());
+  say[std::string{kLegacyProvenanceKey}] = flagged ? kLegacyProvisional : "";
   say[std::string{kRoleKey}] = to_string(role_);
   const bool lacking = role_ != Role::follower && !reach_ && now - role_since_ > kStreamGrace;
   const bool in_vain = role_ == Role::follower && election_.in_vain(now);
   // Elections give a new publisher time to connect, but its followers must not trust its state yet.
-  const bool connecting = role_ == Role::publisher && !reach_;
+  const bool connecting = role_ == Role::publisher && !(reach_ && cluster_.leading());
   say[std::string{kReachKey}] = lacking || in_vain ? "no" : connecting ? "pending" : "yes";
   if (say == said_) return;
   said_ = say;
   steps.metadata = std::move(say);
 }
 
-bool Participant::admit(const Observation& observation, TimePoint now, Steps& steps) {
-  if (role_ == Role::follower) return false;
-  if (observation.snapshot) {
-    needs_snapshot_ =
-        !identity_.confirm(MesosFingerprint::of(observation.agents), observation.recovering, now);
-    reach_ = !needs_snapshot_;
-    announce(now, steps);
-  }
-  if (role_ != Role::publisher || needs_snapshot_) return false;
-  if (cluster_.leading()) return true;
-  if (!observation.snapshot) return false;
+bool Participant::admit(const Observation& observation, const MesosLeader& leader, TimePoint now,
+                        Steps& steps) {
+  if (role_ != Role::publisher) return false;
+  if (!observation.snapshot) return cluster_.leading();
   // All others would take over what this node has on disk.
   const Table& view = cluster_.view();
   const bool knows = !view.agents().empty() || !view.vip_records().empty();
-  if (knows && !election_.may_take_term(now)) {
+  if (!cluster_.leading() && knows && !election_.may_take_term(now)) {
     take_role(election_.role(), now, steps);
     return false;
   }
-  standing_.begin_term(view.complete_record().has_value(), observation.recovering);
+  reach_ = true;
+  steps.leaves_cluster = choice_.publish(leader) == LeaderChoice::Change::moved;
+  const bool lacks_tasks = standing_.state() == ReplicaState::established &&
+                           !view.complete_record() && observation.recovering;
+  if (steps.leaves_cluster || lacks_tasks || standing_.state() == ReplicaState::outdated) {
+    start_provisional_replica(steps);
+  }
+  if (!cluster_.leading()) {
+    steps.begin_publishing = true;
+    cluster_.lead(standing_.has_gap(now) || standing_.state() != ReplicaState::established);
+  }
   announce(now, steps);
-  steps.begin_publishing = true;
-  cluster_.lead(standing_.has_gap(now) || standing_.is_provisional());
   return true;
+}
+
+/// Treats all tasks like those of the saved state: this node serves them, but publishes only those
+/// that the master reports. Any node can therefore follow it without reviving a task.
+void Participant::start_provisional_replica(Steps& steps) {
+  standing_.reset(ReplicaState::provisional);
+  steps.discard_replica = true;
+  steps.stop_publishing = cluster_.leading();
+  if (cluster_.leading()) {
+    steps.former = cluster_.follow();
+  } else {
+    cluster_.unconfirm();
+  }
 }
 
 }  // namespace muster::cluster

@@ -1,43 +1,16 @@
 #include "cluster/core/provenance.hpp"
 
 #include <algorithm>
-#include <charconv>
-#include <set>
-
-#include "base/rng.hpp"
-#include "cluster/core/records.hpp"
+#include <array>
+#include <cstddef>
 
 namespace muster::cluster {
 namespace {
 
-// The text has four words: the masters' hash, the origins, flags, and the master's name.
-constexpr std::size_t kHashDigits = 8;
-constexpr std::string_view kUnknownWord = "?";
-constexpr std::string_view kEmptyWord = "-";
-constexpr char kLargeFlag = 'L';
-constexpr char kProvisionalFlag = 'P';
-
-/// Never returns 0.
-std::uint32_t short_hash(std::string_view text) {
-  const std::uint64_t hash = Rng{content_hash(std::as_bytes(std::span{text}))}.next();
-  return std::max<std::uint32_t>(static_cast<std::uint32_t>(hash), 1);
-}
-
-std::string hash_digits(std::uint32_t hash) {
-  std::string digits(kHashDigits, '0');
-  for (auto digit = digits.rbegin(); digit != digits.rend(); ++digit, hash >>= 4U) {
-    *digit = "0123456789abcdef"[hash & 0xFU];
-  }
-  return digits;
-}
-
-std::optional<std::uint32_t> parse_hash_digits(std::string_view digits) {
-  std::uint32_t hash = 0;
-  const char* const last = digits.data() + digits.size();
-  const auto [end, error] = std::from_chars(digits.data(), last, hash, 16);
-  if (digits.size() != kHashDigits || error != std::errc{} || end != last) return std::nullopt;
-  return hash;
-}
+// The text has three words: the state, the leader's ID and the leader's address.
+constexpr std::array<std::string_view, 3> kStateNames{"outdated", "provisional", "established"};
+/// Keeps the text within the 128 bytes of a tag.
+constexpr std::size_t kMaxWordLength = 56;
 
 std::string_view take_word(std::string_view& text) {
   const std::string_view word = text.substr(0, text.find(' '));
@@ -45,123 +18,53 @@ std::string_view take_word(std::string_view& text) {
   return word;
 }
 
-std::optional<MesosFingerprint> parse_origins(std::string_view word) {
-  using Kind = MesosFingerprint::Kind;
-  if (word == kUnknownWord) return MesosFingerprint{};
-  if (word == kEmptyWord) return MesosFingerprint{.kind = Kind::empty};
-  if (word.empty() || word.size() % kHashDigits != 0) return std::nullopt;
-  MesosFingerprint fingerprint{.kind = Kind::known};
-  for (; !word.empty(); word.remove_prefix(kHashDigits)) {
-    const auto origin = parse_hash_digits(word.substr(0, kHashDigits));
-    if (!origin) return std::nullopt;
-    fingerprint.origins.push_back(*origin);
-  }
-  return fingerprint;
-}
-
-/// The name appears in messages, and must be one word.
-std::string printable_name(std::string_view name) {
-  std::string printable{name.substr(0, Provenance::kMaxMasterName)};
+std::string printable_word(std::string_view text) {
+  std::string word{text.substr(0, kMaxWordLength)};
   std::ranges::replace_if(
-      printable, [](char c) { return c <= ' ' || c > '~'; }, '?');
-  return printable;
+      word, [](char c) { return c <= ' ' || c > '~'; }, '?');
+  return word;
 }
 
-PeerAccess cluster_access(const Provenance& own, const Provenance& peer, bool is_member) {
-  using Kind = MesosFingerprint::Kind;
-  const Kind own_kind = own.cluster.kind;
-  const Kind peer_kind = peer.cluster.kind;
-  const bool same_masters = own.has_same_masters(peer);
-  if (own_kind == Kind::unknown || peer_kind == Kind::unknown) {
-    // Two such nodes share their static VIPs while the masters are down.
-    return own_kind == peer_kind && same_masters ? PeerAccess::records : PeerAccess::membership;
-  }
-  if (own_kind == Kind::known && peer_kind == Kind::known) {
-    return own.cluster.overlaps(peer.cluster) ? PeerAccess::records : PeerAccess::none;
-  }
-  // Members learn of a cluster's first or last agent at slightly different times.
-  const bool same_cluster = same_masters && (own_kind == peer_kind || is_member);
-  return same_cluster ? PeerAccess::records : PeerAccess::none;
+/// Release 0.4.0 has its flags in the third word. Earlier releases have no tag.
+ReplicaState legacy_state(std::string_view text) {
+  take_word(text);
+  take_word(text);
+  return take_word(text).ends_with('P') ? ReplicaState::provisional : ReplicaState::established;
 }
 
 }  // namespace
 
-MesosFingerprint MesosFingerprint::of(std::span<const AgentId> agents) {
-  std::set<std::uint32_t> smallest;
-  for (const AgentId& agent : agents) {
-    const std::string_view id = agent.str();
-    smallest.insert(short_hash(id.substr(0, id.rfind("-S"))));
-    if (smallest.size() > kMaxOrigins) smallest.erase(std::prev(smallest.end()));
-  }
-  return {agents.empty() ? Kind::empty : Kind::known,
-          {smallest.begin(), smallest.end()},
-          agents.size() > kLargeCluster};
-}
-
-MesosFingerprint MesosFingerprint::of(std::span<const Agent> agents) {
-  std::vector<AgentId> ids;
-  ids.reserve(agents.size());
-  for (const Agent& agent : agents) ids.push_back(agent.id);
-  return of(ids);
-}
-
-bool MesosFingerprint::overlaps(const MesosFingerprint& other) const noexcept {
-  return std::ranges::find_first_of(origins, other.origins) != origins.end();
-}
-
-void Provenance::set_masters(std::vector<std::string> addresses) {
-  for (std::string& address : addresses) {
-    for (char& c : address) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  }
-  std::ranges::sort(addresses);
-  std::string all;
-  for (const std::string& address : addresses) all.append(address).append(",");
-  masters = addresses.empty() ? 0 : short_hash(all);
-  master_name = addresses.empty() ? "" : printable_name(addresses.front());
+MesosLeader sanitized(const MesosLeader& leader) {
+  return {printable_word(leader.id), printable_word(leader.address)};
 }
 
 std::string to_string(const Provenance& provenance) {
-  const MesosFingerprint& cluster = provenance.cluster;
-  std::string text = hash_digits(provenance.masters) + ' ';
-  if (cluster.kind == MesosFingerprint::Kind::unknown) text += kUnknownWord;
-  if (cluster.kind == MesosFingerprint::Kind::empty) text += kEmptyWord;
-  for (const std::uint32_t origin : cluster.origins) text += hash_digits(origin);
-  text += ' ';
-  text += cluster.large ? kLargeFlag : '-';
-  text += provenance.provisional ? kProvisionalFlag : '-';
-  return text + ' ' + provenance.master_name;
+  return std::string{kStateNames.at(static_cast<std::size_t>(provenance.state))} + ' ' +
+         provenance.leader.id + ' ' + provenance.leader.address;
 }
 
 std::optional<Provenance> parse_provenance(std::string_view text) {
-  const auto masters = parse_hash_digits(take_word(text));
-  auto cluster = parse_origins(take_word(text));
-  if (!masters || !cluster) return std::nullopt;
-  const std::string_view flags = take_word(text);
-  cluster->large = flags.find(kLargeFlag) != std::string_view::npos;
-  return Provenance{.cluster = std::move(*cluster),
-                    .masters = *masters,
-                    .master_name = printable_name(take_word(text)),
-                    .provisional = flags.find(kProvisionalFlag) != std::string_view::npos};
+  const auto* const name = std::ranges::find(kStateNames, take_word(text));
+  if (name == kStateNames.end()) return std::nullopt;
+  Provenance provenance{.state = static_cast<ReplicaState>(name - kStateNames.begin())};
+  provenance.leader.id = printable_word(take_word(text));
+  provenance.leader.address = printable_word(take_word(text));
+  return provenance;
 }
 
-std::optional<Provenance> provenance_of(const Member& member) {
-  return parse_provenance(member.tag(kProvenanceKey).value_or(""));
+Provenance provenance_of(const Member& member) {
+  if (const auto text = member.tag(kReplicaKey)) {
+    return parse_provenance(*text).value_or(Provenance{});
+  }
+  return {.state = legacy_state(member.tag(kLegacyProvenanceKey).value_or(""))};
 }
 
-std::string describe_cluster(const Provenance& provenance) {
-  const MesosFingerprint& cluster = provenance.cluster;
-  std::string text = "an unidentified Mesos cluster";
-  if (cluster.kind == MesosFingerprint::Kind::empty) text = "a Mesos cluster without agents";
-  if (cluster.is_known()) text = "Mesos cluster " + hash_digits(cluster.origins.front());
-  return provenance.master_name.empty() ? text : text + " (master " + provenance.master_name + ')';
-}
-
-PeerAccess peer_access(std::string_view own_text, std::string_view peer_text, bool is_member) {
-  const auto own = parse_provenance(own_text);
-  const auto peer = parse_provenance(peer_text);
-  if (!own || !peer) return PeerAccess::records;  // an earlier release
-  const PeerAccess access = cluster_access(*own, *peer, is_member);
-  return peer->provisional && !own->provisional ? std::min(access, PeerAccess::membership) : access;
+bool accepts_records(std::string_view own, std::string_view peer, std::string_view peer_legacy) {
+  const std::string_view own_state = take_word(own);
+  if (peer.empty()) {
+    return own_state == kStateNames.at(static_cast<std::size_t>(legacy_state(peer_legacy)));
+  }
+  return own_state == take_word(peer) && take_word(own) == take_word(peer);
 }
 
 }  // namespace muster::cluster

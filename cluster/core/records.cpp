@@ -55,6 +55,7 @@ ShardId shard_of(const Agent& agent) {
 bool is_in_place(const RecordWrite& write) {
   switch (write.key.kind) {
     case RecordKind::agent:
+    case RecordKind::reported_agent:
       return write.shard == ShardId{ShardKind::agent, AgentId{write.key.id}};
     case RecordKind::framework:
       return write.shard.kind == ShardKind::frameworks;

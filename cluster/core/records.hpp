@@ -105,6 +105,7 @@ enum class RecordKind : std::uint8_t {
   marathon_connection = 20,
   marathon_app_status = 21,
   marathon_unlisted_task = 25,  // its key is the task ID, and its value has no fields
+  reported_agent = 26,          // its key is the agent ID; see ReportedAgents
 };
 
 struct RecordKey {

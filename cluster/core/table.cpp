@@ -78,6 +78,7 @@ void Table::apply_one(const RecordWrite& write, Batch& batch) {
     case RecordKind::marathon_connection:
     case RecordKind::marathon_app_status:
     case RecordKind::marathon_unlisted_task:
+    case RecordKind::reported_agent:
     case RecordKind::checked_task:
     case RecordKind::marathon_app:
     case RecordKind::subnet:

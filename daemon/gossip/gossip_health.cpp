@@ -36,17 +36,17 @@ void check_down_nodes(const GossipHealth& gossip, HealthReport& report) {
 }
 
 void check_cluster_conflict(const GossipHealth& gossip, HealthReport& report) {
-  const std::string own = "This node belongs to " + gossip.own_cluster + ", but ";
-  if (gossip.distrusts_master) {
-    report.warn("cluster_conflict", own +
-                                        "its master lists none of that cluster's agents, so its "
-                                        "updates are ignored; check mesos.masters");
-  } else if (!gossip.foreign_nodes.empty()) {
-    report.warn("cluster_conflict",
-                own + some_of(gossip.foreign_nodes, kMaxListed) +
-                    ". The nodes do not exchange state; check mesos.masters and gossip.join on "
-                    "both, and give each cluster its own gossip.cluster or key");
+  if (gossip.other_leaders.empty()) return;
+  std::vector<std::string> others;
+  others.reserve(gossip.other_leaders.size());
+  for (const auto& [node, leader] : gossip.other_leaders) {
+    others.push_back("node " + node + " follows " + describe_leader(leader));
   }
+  report.warn("cluster_conflict",
+              "This node follows " + describe_leader(gossip.leader) + ", but " +
+                  some_of(others, kMaxListed) +
+                  ". The nodes do not exchange state; check mesos.masters and gossip.join on "
+                  "both, and give each cluster its own gossip.cluster and key");
 }
 
 /// Returns the advice for a node that reaches no other node.
@@ -55,12 +55,16 @@ std::string partition_fix(const GossipHealth& gossip) {
     return "; other nodes reject this node: " + gossip.rejection +
            (gossip.key_id.empty() ? "" : " (this node uses key " + gossip.key_id + ')');
   }
-  if (!gossip.foreign_nodes.empty()) return "; the nodes that respond belong to another cluster";
   return "; check that UDP and TCP port " + std::to_string(gossip.port) +
          " is open between the nodes";
 }
 
 }  // namespace
+
+std::string describe_leader(const MesosLeader& leader) {
+  if (!leader.is_known()) return "an unidentified Mesos leader";
+  return "the Mesos leader " + leader.address + " (ID " + leader.id + ')';
+}
 
 DownNodes::Addresses DownNodes::update(const std::vector<Member>& members, TimePoint now) {
   Addresses down;
@@ -102,7 +106,8 @@ void check_gossip(const GossipHealth& gossip, HealthReport& report) {
     return report.fail("gossip", "This node has stopped participating in gossip: " + gossip.error);
   }
   const std::string partition = partition_text(gossip);
-  const bool stale = gossip.state_age > kMaxStateAge;
+  // The replicas of different clusters never converge.
+  const bool stale = gossip.state_age > kMaxStateAge && gossip.other_leaders.empty();
   if (!partition.empty()) {
     report.fail("cut_off", partition);
   } else if (!gossip.error.empty()) {

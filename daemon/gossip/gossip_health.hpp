@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/member.hpp"
+#include "base/mesos_leader.hpp"
 #include "base/time.hpp"
 #include "daemon/health/health.hpp"
 
@@ -45,12 +46,13 @@ struct GossipHealth {
   std::string rejection = {};  // why other nodes reject this node's handshake, if they do
   std::string key_id = {};     // of the key that encrypts
   std::map<std::string, std::string> failed_handshakes = {};  // the cause, by peer address
-  std::string own_cluster = {};
-  /// "10.0.0.7 belongs to Mesos cluster ...", for one node of each other cluster.
-  std::vector<std::string> foreign_nodes = {};
-  bool distrusts_master = false;  // the master lists only agents of another cluster
+  MesosLeader leader = {};                                    // the one that this node follows
+  /// The leaders that conflict with it, by the address of one node that follows each.
+  std::map<std::string, MesosLeader> other_leaders = {};
 };
 
+/// Returns a phrase for messages: "the Mesos leader 10.0.0.1:5050 (ID b60db76d-...)".
+std::string describe_leader(const MesosLeader& leader);
 /// Describes how this node is separated from the cluster, or returns an empty string if it is not.
 std::string partition_text(const GossipHealth& gossip);
 void check_gossip(const GossipHealth& gossip, HealthReport& report);

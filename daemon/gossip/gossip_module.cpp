@@ -1,6 +1,7 @@
 #include "daemon/gossip/gossip_module.hpp"
 
 #include <algorithm>
+#include <random>
 #include <spdlog/spdlog.h>
 #include <stdexcept>
 #include <utility>
@@ -18,7 +19,6 @@
 #include "daemon/cluster_state.hpp"
 #include "daemon/gossip/agent_address.hpp"
 #include "daemon/gossip/gossip_api.hpp"
-#include "daemon/gossip/mesos_cluster.hpp"
 #include "daemon/http/router.hpp"
 #include "gossip/core/key_rings.hpp"
 #include "host/port_owner.hpp"
@@ -48,11 +48,22 @@ std::string describe_member_change(const Member& member, bool is_new) {
   return ": its host is down";
 }
 
+static_assert(gossip::kExtraTags[0] == cluster::kLegacyProvenanceKey &&
+              gossip::kExtraTags[1] == cluster::kReplicaKey);
+
+cluster::LeaderOptions leader_options(const Config& config) {
+  cluster::LeaderOptions options{.has_masters = config.mesos.has_masters(),
+                                 .random_seed = std::random_device{}()};
+  for (const std::string& seed : config.gossip.join) {
+    if (const auto endpoint = Endpoint::parse(seed)) options.seeds.push_back(*endpoint);
+  }
+  return options;
+}
+
 }  // namespace
 
-GossipModule::GossipModule(Runtime& runtime, ClusterState& state,
-                           std::optional<cluster::MesosFingerprint>& next_cluster)
-    : runtime_{runtime}, state_{state}, next_cluster_{next_cluster} {
+GossipModule::GossipModule(Runtime& runtime, ClusterState& state)
+    : runtime_{runtime}, state_{state} {
   const Config& config = runtime.config;
   if (!config.gossip.enabled) {
     const IpAddress unspecified{IpAddress::V4{}};
@@ -86,7 +97,9 @@ std::string GossipModule::election_error() const {
 
 void GossipModule::set_observer(mesos::Observer& observer) {
   observer_ = &observer;
-  if (enabled()) observer.set_active(false);
+  if (!enabled()) return;
+  observer.set_active(false);
+  observer.identify_sessions();
 }
 
 // ---- Starting and stopping ----
@@ -102,7 +115,7 @@ void GossipModule::join_election() {
   const bool alone = !config.mesos.has_masters() && config.gossip.join.empty() &&
                      load_members(config.state.directory).empty();
   participant_.emplace(state_.cluster(), self(), is_candidate ? config.mesos.observer : "no", alone,
-                       std::move(tags), Clock::now(), identity_options(config, handed_over_));
+                       std::move(tags), Clock::now(), leader_options(config));
 }
 
 /// Also passes this node's addresses to the components that depend on them.
@@ -115,7 +128,7 @@ gossip::NodeOptions GossipModule::node_options() {
   options.keys = read_keys();
   options.insecure = config.gossip.insecure;
   options.notary = publishers_->notary();
-  options.access = gossip_access;
+  options.access = cluster::accepts_records;
   std::vector<Endpoint> listen = config::gossip_listen(config);
   // A wildcard has no address to advertise until the node has one, which causes a restart.
   if (listen.front().address.is_unspecified() && config.gossip.advertise.empty() &&
@@ -204,7 +217,7 @@ void GossipModule::start(TaskGroup& tasks) {
   tasks.spawn(every(
       kElectionInterval, [this] { tick(); }, FirstRun::immediately));
   tasks.spawn(discovery_.run(*node_, observer_));
-  if (observer_ != nullptr) tasks.spawn(run_agent_queries());
+  if (observer_ != nullptr) tasks.spawn(run_leader_queries());
 }
 
 void GossipModule::stop() {
@@ -310,7 +323,6 @@ bool GossipModule::reaches_master() const {
 }
 
 void GossipModule::tick() {
-  participant_->set_rejected(*node_->rejected());
   elect();
   ++ticks_;
   if (ticks_ % kSaveMembersTicks == 0) discovery_.save_members(*node_);
@@ -329,7 +341,8 @@ void GossipModule::elect() {
         state_.cluster().set_instances_frozen(!has_capability(*publisher, kExclusionsCapability));
     if (!delta.empty()) state_.deliver(delta);
   }
-  for (const auto& attached : replicator_.owners()) attached.owner->update(*all);
+  const std::vector<Member> own = participant_->without_foreign(*all);
+  for (const auto& attached : replicator_.owners()) attached.owner->update(own);
   is_publisher_gauge_->Set(participant_->role() == cluster::Role::publisher ? 1 : 0);
   held_hosts_gauge_->Set(static_cast<double>(status_.held_hosts));
 }
@@ -337,10 +350,12 @@ void GossipModule::elect() {
 void GossipModule::perform(cluster::Steps steps) {
   if (steps.observe) spdlog::info("cluster: this node is now {}", to_string(participant_->role()));
   if (steps.stop_publishing) node_->stop_publishing();
-  if (steps.yield_to) {
-    spdlog::info("cluster: rejoined the cluster; replacing this node's state with the publisher's");
-    node_->discard(cluster::published_prefixes(), *steps.yield_to);
+  if (steps.leaves_cluster) {
+    spdlog::warn("cluster: discarding the state of another Mesos cluster; now following {}",
+                 describe_leader(participant_->choice().leader()));
+    node_->discard({""}, self());
   }
+  if (steps.discard_replica) node_->discard(cluster::published_prefixes(), NodeId{});
   if (steps.metadata) {
     election_tags_ = std::move(*steps.metadata);
     node_->set_metadata(metadata());
@@ -353,47 +368,31 @@ void GossipModule::perform(cluster::Steps steps) {
     if (steps.observe) observer_->set_active(*steps.observe);
     if (steps.observe_anew) observer_->restart();
   }
-  if (steps.query_agents) query_timer_.expires_at(TimePoint::min());
-  if (steps.restart_in) restart_in(*steps.restart_in);
+  if (steps.query_leader) query_timer_.expires_at(TimePoint::min());
   if (steps.former != nullptr) {
     asio::post(runtime_.workers, [former = std::move(steps.former)]() mutable { former.reset(); });
   }
 }
 
-asio::awaitable<void> GossipModule::run_agent_queries() {
+asio::awaitable<void> GossipModule::run_leader_queries() {
   const auto state = co_await asio::this_coro::cancellation_state;
   const auto stopping = [&state] { return state.cancelled() != asio::cancellation_type::none; };
   for (;;) {
     co_await query_timer_.async_wait(kToken);
     if (stopping()) co_return;
     query_timer_.expires_at(TimePoint::max());
-    const auto agents = co_await observer_->agent_list();
+    const MesosLeader leader = co_await observer_->query_leader();
     if (stopping()) co_return;
-    std::optional<cluster::MesosFingerprint> listed;
-    if (agents) {
-      listed = cluster::MesosFingerprint::of(*agents);
-    } else {
-      spdlog::debug("cluster: cannot verify this node's Mesos cluster: {}", agents.error());
-    }
-    perform(participant_->agents_listed(listed, Clock::now()));
+    perform(participant_->leader_queried(leader));
+    elect();
   }
-}
-
-void GossipModule::restart_in(const cluster::MesosFingerprint& cluster) {
-  if (std::exchange(next_cluster_, cluster)) return;
-  cluster::Provenance next = participant_->identity().provenance();
-  next.cluster = cluster;
-  spdlog::warn(
-      "cluster: this node belongs to {}, but its state or its peers are from another cluster; "
-      "restarting without them",
-      describe_cluster(next));
-  asio::post(runtime_.context, [this] { runtime_.restart(); });
 }
 
 bool GossipModule::admit(const Observation& observation) {
   if (!enabled()) return true;
   cluster::Steps steps;
-  const bool admitted = participant_->admit(observation, Clock::now(), steps);
+  const bool admitted =
+      participant_->admit(observation, observer_->session_leader(), Clock::now(), steps);
   perform(std::move(steps));
   return admitted;
 }
@@ -507,7 +506,9 @@ void GossipModule::check_health(HealthReport& report) {
              .rejection = stats.rejection,
              .key_id = has_keys() ? key_ids_.front() : "",
              .failed_handshakes = stats.failed_handshakes};
-  add_identity(participant_->identity(), health_);
+  const cluster::LeaderChoice& choice = participant_->choice();
+  health_.leader = choice.leader().is_known() ? choice.leader() : choice.own_leader();
+  for (const auto& [node, leader] : choice.conflicts()) health_.other_leaders.emplace(node, leader);
   check_gossip(health_, report);
 }
 

@@ -42,9 +42,7 @@ class GossipModule final : public Module {
     std::size_t held_hosts = 0;  // host failures that hold-down ignores
   };
 
-  /// `next_cluster` survives a restart within the process; see ClusterIdentity::next_cluster().
-  GossipModule(Runtime& runtime, ClusterState& state,
-               std::optional<cluster::MesosFingerprint>& next_cluster);
+  GossipModule(Runtime& runtime, ClusterState& state);
   ~GossipModule() override;
 
   /// Opens the sockets and joins the cluster. Returns false after logging an error.
@@ -79,8 +77,6 @@ class GossipModule final : public Module {
   std::string reload_keys();
 
   bool enabled() const noexcept { return publishers_.has_value(); }
-  /// Returns true if the saved state belongs to another Mesos cluster, and must not be loaded.
-  bool has_changed_cluster() const noexcept { return handed_over_.has_value(); }
   /// Returns true if this node depends on another node for the master's state.
   bool is_follower() const noexcept {
     return enabled() && status_.role != cluster::Role::publisher;
@@ -123,16 +119,13 @@ class GossipModule final : public Module {
   void tick();
   void elect();
   void perform(cluster::Steps steps);
-  asio::awaitable<void> run_agent_queries();
-  void restart_in(const cluster::MesosFingerprint& cluster);
+  asio::awaitable<void> run_leader_queries();
   void update_status(const std::vector<Member>& members);
   void on_members(const std::vector<Member>& changed);
   void record_member_changes(const std::vector<Member>& changed);
 
   Runtime& runtime_;
   ClusterState& state_;
-  std::optional<cluster::MesosFingerprint>& next_cluster_;
-  const std::optional<cluster::MesosFingerprint> handed_over_ = std::exchange(next_cluster_, {});
   NodeIdentity identity_{runtime_};
   Replicator replicator_{runtime_, state_};
   PeerDiscovery discovery_{runtime_};
@@ -144,7 +137,7 @@ class GossipModule final : public Module {
   prometheus::Gauge* held_hosts_gauge_ = nullptr;
   std::optional<cluster::Participant> participant_;  // empty until listen()
   std::unique_ptr<gossip::Node> node_;               // null until listen()
-  /// Expires when the master must be queried for its agents.
+  /// Expires when the masters must be queried for their leader.
   asio::steady_timer query_timer_{runtime_.context, TimePoint::max()};
 
   Tags election_tags_;

@@ -37,6 +37,7 @@ ApiResponse call(std::string_view type, const Master& master) {
   if (type == "GET_EXECUTORS") return json_answer(v1_get_executors(master));
   if (type == "GET_AGENTS") return json_answer(v1_get_agents(master));
   if (type == "GET_FRAMEWORKS") return json_answer(v1_get_frameworks(master));
+  if (type == "GET_MASTER") return json_answer(v1_get_master(master));
   if (type == "GET_HEALTH") return json_answer(v1_get_health());
   if (type == "GET_VERSION") return json_answer(v1_get_version());
   if (type == "SUBSCRIBE") {

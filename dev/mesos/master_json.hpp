@@ -19,6 +19,7 @@ std::string v1_get_tasks(const Master&);
 std::string v1_get_executors(const Master&);
 std::string v1_get_agents(const Master&);
 std::string v1_get_frameworks(const Master&);
+std::string v1_get_master(const Master&);
 std::string v1_get_health();
 std::string v1_get_version();
 

@@ -332,6 +332,15 @@ std::string v1_get_frameworks(const Master& master) {
   return answer<const Master&>("GET_FRAMEWORKS", frameworks_member, master);
 }
 
+std::string v1_get_master(const Master& master) {
+  const Master::Identity& me = master.identity();
+  JsonWriter out = open("GET_MASTER");
+  out.begin_object("get_master").begin_object("master_info").text("id", master.id());
+  out.text("pid", "master@" + me.address + ":" + std::to_string(me.port));
+  out.text("hostname", me.address).integer("port", me.port);
+  return std::move(out.end_object().end_object().end_object()).str();
+}
+
 std::string v1_get_health() {
   return R"({"type":"GET_HEALTH","get_health":{"healthy":true}})";
 }

@@ -41,6 +41,10 @@ void AntiEntropy::compare_roots(const Endpoint& peer, std::uint32_t peer_root,
   // Any message of the exchange can be lost, so a later heartbeat repeats it, with backoff.
   next_digest_ = now + digest_interval_;
   digest_interval_ = std::min(digest_interval_ * 2, context_.timing.repair_gap);
+  send_digest(peer);
+}
+
+void AntiEntropy::send_digest(const Endpoint& peer) {
   ++context_.stats.digests;
   context_.out.send(peer, Digest{context_.members.buckets(), context_.shards.buckets()});
 }

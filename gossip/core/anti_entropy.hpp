@@ -43,6 +43,8 @@ class AntiEntropy {
 
   void compare_roots(const Endpoint& peer, std::uint32_t peer_root, std::uint32_t own_root,
                      TimePoint now, Effects&);
+  /// Starts a repair, regardless of the backoff.
+  void send_digest(const Endpoint& peer);
   void on_digest(const Endpoint& peer, const Digest&, TimePoint now);
   void on_entries(const Endpoint& peer, const Entries&, const OnStatus&);
   void on_want(const Endpoint& peer, const Want&);

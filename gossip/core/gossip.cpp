@@ -14,6 +14,7 @@ constexpr Duration kFlapMemory{60'000};
 // Being declared dead within this time after a stall is attributed to the stall.
 constexpr Duration kStallMemory{1'000};
 constexpr Duration kTellGap{250};
+constexpr Duration kMemberRepairGap{250};
 // Where places are short. Old news of them has died down, and the shell has heard that they went.
 constexpr Duration kJustGone{10'000};
 
@@ -84,11 +85,6 @@ void Gossip::on_datagram(const Endpoint& from, std::span<const std::byte> bytes,
   auto received = link_.receive(from, bytes, now, fx.datagrams);
   if (!received || left_) return;
   if (received->from == options_.self) return meet_own_id(*received, from, now, fx);
-  if (filter_.is_rejected(received->from)) {
-    const auto message = decode(received->payload);
-    if (message) on_rejected_peer(received->from, from, *message, now, fx);
-    return finish(now, fx);
-  }
   if (monitor_.silent(received->from)) table_.prefer(received->from, from);
   monitor_.on_life(received->from, now);
   inquiries_.erase(received->from);
@@ -99,7 +95,7 @@ void Gossip::on_datagram(const Endpoint& from, std::span<const std::byte> bytes,
     const bool restarted = sender != nullptr && sender->profile->instance != received->session;
     if (message && restarted &&
         (std::holds_alternative<Items>(*message) || std::holds_alternative<Entries>(*message))) {
-      on_rejected_peer(received->from, from, *message, now, fx);
+      on_restarted_peer(received->from, *message, now, fx);
     } else if (message) {
       dispatch(received->from, from, std::move(*message), now, fx);
     } else if (message.error() == DecodeError::unknown_kind) {
@@ -123,7 +119,7 @@ void Gossip::dispatch(const NodeUid& from, const Endpoint& at, Message&& message
     Effects& fx;
     void operator()(const Heartbeat& m) const {
       g.monitor_.on_heartbeat(from, now);
-      g.anti_entropy_.compare_roots(at, m.root, g.root(), now, fx);
+      g.on_root(from, at, m.root, now, fx);
     }
     void operator()(const Subscribe& m) const {
       g.monitor_.on_subscribe(from, at, m, g.root(), now, g.out_);
@@ -145,10 +141,9 @@ void Gossip::dispatch(const NodeUid& from, const Endpoint& at, Message&& message
   std::visit(Visitor{*this, from, at, now, fx}, message);
 }
 
-/// Only the peer's own member record counts, which may have become acceptable.
-void Gossip::on_rejected_peer(const NodeUid& from, const Endpoint& at, const Message& message,
-                              TimePoint now, Effects& fx) {
-  if (const auto* join = std::get_if<Join>(&message)) return on_join(from, at, *join, now, fx);
+/// Only the peer's own member record counts, which decides whether its records are accepted.
+void Gossip::on_restarted_peer(const NodeUid& from, const Message& message, TimePoint now,
+                               Effects& fx) {
   const auto* items = std::get_if<Items>(&message);
   if (items == nullptr) return;
   for (const Item& item : items->items) {
@@ -157,6 +152,37 @@ void Gossip::on_rejected_peer(const NodeUid& from, const Endpoint& at, const Mes
       learn(record->head, record->profile, from, now, fx);
     }
   }
+}
+
+bool Gossip::accepts_records_from(const NodeUid& uid) const {
+  if (!options_.access) return true;
+  // The profile of a node that is believed dead may be outdated.
+  const MemberTable::Entry* const sender = table_.find(uid);
+  return sender != nullptr && sender->alive() &&
+         apply_rule(options_.access, *table_.find(options_.self)->profile, *sender->profile);
+}
+
+/// The root of a peer whose records are ignored may always differ, and must not delay other
+/// repairs.
+void Gossip::on_root(const NodeUid& from, const Endpoint& at, std::uint32_t peer_root,
+                     TimePoint now, Effects& fx) {
+  if (peer_root == root() || accepts_records_from(from)) {
+    return anti_entropy_.compare_roots(at, peer_root, root(), now, fx);
+  }
+  if (now < next_member_repair_) return;
+  next_member_repair_ = now + kMemberRepairGap;
+  anti_entropy_.send_digest(at);
+}
+
+/// Heartbeats come from a few random members, and the records of all of these may be ignored.
+void Gossip::repair_from_accepted_peer(TimePoint now) {
+  if (now > next_member_repair_ + kSweepMembers || state_age(now) < kSweepMembers) return;
+  std::vector<Endpoint> accepted;
+  for (const MemberTable::Entry& entry : table_.entries()) {
+    if (entry.uid == options_.self || !accepts_records_from(entry.uid)) continue;
+    accepted.push_back(entry.endpoint());
+  }
+  if (!accepted.empty()) anti_entropy_.send_digest(accepted[rng_.below(accepted.size())]);
 }
 
 void Gossip::on_items(const NodeUid& from, const Endpoint& at, Items&& items, TimePoint now,
@@ -172,7 +198,7 @@ void Gossip::on_item(const NodeUid& from, const Endpoint& at, Item&& item, TimeP
     learn(*head, nullptr, from, now, fx);
   } else if (const auto* alert = std::get_if<Alert>(&item)) {
     on_alert(*alert, from, now, fx);
-  } else if (!filter_.accepts_records_from(from)) {
+  } else if (!accepts_records_from(from)) {
     return;
   } else if (auto* delta = std::get_if<ShardDelta>(&item)) {
     on_delta(from, at, std::move(*delta), now);
@@ -209,7 +235,7 @@ void Gossip::on_timer(TimePoint now, Effects& fx) {
     std::erase_if(told_, [&](const auto& t) { return now - t.second > Duration{2'000}; });
     transfers_.close_idle(now, fx);
     answerer_.sweep(now);
-    filter_.sweep(now);
+    if (options_.access) repair_from_accepted_peer(now);
   }
   if (shards_.restamping() && now >= next_restamp_) restamp(now);
   transfers_.start_download(now, fx);
@@ -325,8 +351,6 @@ void Gossip::learn(const MemberHead& head, const ProfilePtr& profile, const Node
   if (head.uid == options_.self) return about_self(head, profile, now, fx);
   const auto* known = table_.find(head.uid);
   if (known != nullptr && !newer(head, known->head())) return;
-  if (profile && !filter_.admit({head, profile}, now)) return;
-  if (!profile && filter_.is_rejected(head.uid) && head.status == MemberStatus::alive) return;
   const bool death =
       head.status == MemberStatus::host_down || head.status == MemberStatus::daemon_down;
   const bool alive_here = known != nullptr && known->alive();
@@ -546,7 +570,7 @@ void Gossip::judge(const NodeUid* subject, TimePoint now, Effects& fx) {
 
 void Gossip::answer_outsider(const NodeUid& uid, const Endpoint& at, TimePoint now) {
   const auto* entry = table_.find(uid);
-  if ((entry != nullptr && entry->alive()) || filter_.is_rejected(uid)) return;
+  if (entry != nullptr && entry->alive()) return;
   if (entry == nullptr && table_.alive() >= kMaxMembers) return;
   auto& told = told_[uid];
   if (told != TimePoint{} && now - told < kTellGap) return;
@@ -576,22 +600,22 @@ void Gossip::on_join(const NodeUid& from, const Endpoint& at, const Join& join, 
     out_.send(at, Items{{Item{MemberRecord{known->head(), known->profile}}}});
   }
   learn(join.self.head, join.self.profile, from, now, fx);
-  const bool rejected = filter_.is_rejected(from);
-  if (!rejected && table_.find(from) == nullptr) {
-    return link_.refuse(at, Drop::full, now, fx.datagrams);
-  }
-  // A rejected node also receives this record, so that both sides can report the conflict.
+  if (table_.find(from) == nullptr) return link_.refuse(at, Drop::full, now, fx.datagrams);
   out_.send(at, Items{{Item{MemberRecord{self(), table_.find(options_.self)->profile}}}});
-  if (rejected) return;
   // A root to compare with, before anybody has subscribed to anybody.
   out_.send(at, Heartbeat{root()});
 }
 
 void Gossip::on_entries(const NodeUid& from, const Endpoint& at, const Entries& entries,
                         TimePoint now, Effects& fx) {
-  anti_entropy_.on_entries(at, entries,
-                           [&](const MemberHead& head) { learn(head, nullptr, from, now, fx); });
-  if (entries.more_shards && filter_.accepts_records_from(from)) transfers_.request_all(at);
+  const auto on_status = [&](const MemberHead& head) { learn(head, nullptr, from, now, fx); };
+  if (!accepts_records_from(from)) {
+    Entries members;
+    members.members = entries.members;
+    return anti_entropy_.on_entries(at, members, on_status);
+  }
+  anti_entropy_.on_entries(at, entries, on_status);
+  if (entries.more_shards) transfers_.request_all(at);
 }
 
 // ---- shards ------------------------------------------------------------------------------------

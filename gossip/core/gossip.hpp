@@ -78,7 +78,7 @@ struct GossipOptions {
   std::vector<Endpoint> seeds;
   Timing timing;
   const Notary* notary = nullptr;  // see ShardStore; outlives the Gossip
-  AccessRule access;               // see PeerFilter
+  AccessRule access;               // empty: the records of all members are accepted
 };
 
 /// One node of the cluster: membership, failure detection and replicated shards.
@@ -137,7 +137,6 @@ class Gossip {
 
   const MemberTable& members() const noexcept { return table_; }
   const ShardStore& shards() const noexcept { return shards_; }
-  const PeerFilter& filter() const noexcept { return filter_; }
   const Monitor& monitor() const noexcept { return monitor_; }
   Link& link() noexcept { return link_; }
   const GossipStats& stats() const noexcept { return stats_; }
@@ -172,8 +171,11 @@ class Gossip {
   void set_clock(TimePoint now);
   void finish(TimePoint now, Effects&);
   void dispatch(const NodeUid& from, const Endpoint& at, Message&&, TimePoint now, Effects&);
-  void on_rejected_peer(const NodeUid& from, const Endpoint& at, const Message&, TimePoint now,
-                        Effects&);
+  void on_restarted_peer(const NodeUid& from, const Message&, TimePoint now, Effects&);
+  bool accepts_records_from(const NodeUid&) const;
+  void on_root(const NodeUid& from, const Endpoint& at, std::uint32_t peer_root, TimePoint now,
+               Effects&);
+  void repair_from_accepted_peer(TimePoint now);
   void on_items(const NodeUid& from, const Endpoint& at, Items&&, TimePoint now, Effects&);
   void on_item(const NodeUid& from, const Endpoint& at, Item&&, TimePoint now, Effects&);
 
@@ -204,7 +206,6 @@ class Gossip {
   GossipOptions options_;
   Rng rng_;
   MemberTable table_;
-  PeerFilter filter_{table_, options_.self, options_.access};
   ShardStore shards_;
   Jury jury_;
   Monitor monitor_;
@@ -236,6 +237,7 @@ class Gossip {
   std::map<NodeUid, TimePoint> told_;  // who spoke and is not alive here, and when it was answered
 
   TimePoint next_restamp_{};
+  TimePoint next_member_repair_{};  // from a peer whose records are ignored
 
   DuplicateIdDetector duplicates_;
   Joiner joiner_;

@@ -1,73 +1,54 @@
 #include "gossip/core/peer_filter.hpp"
 
+#include <algorithm>
+#include <cstddef>
+#include <utility>
+
 #include "base/byte_reader.hpp"
 #include "base/byte_writer.hpp"
 
 namespace muster::gossip {
 namespace {
 
-std::string_view provenance_tag(const Profile& profile) {
+/// Returns the values of kExtraTags.
+std::array<std::string_view, kExtraTags.size()> extra_tags(const Profile& profile) {
+  std::array<std::string_view, kExtraTags.size()> values;
   ByteReader in{profile.extra};
-  const std::string_view text = in.text();
-  return in.ok() && text.size() <= kMaxMetadataText ? text : std::string_view{};
+  for (std::string_view& value : values) {
+    const std::string_view text = in.text();
+    if (in.ok() && text.size() <= kMaxMetadataText) value = text;
+  }
+  return values;
 }
 
 }  // namespace
 
 void set_tags(Profile& profile, const std::map<std::string, std::string>& tags) {
   profile.metadata.clear();
-  ByteWriter extra;
   for (const auto& [key, value] : tags) {
-    if (key == kProvenanceTag) {
-      extra.text(value);
-    } else {
-      profile.metadata.emplace_back(key, value);
-    }
+    if (std::ranges::count(kExtraTags, key) == 0) profile.metadata.emplace_back(key, value);
   }
-  profile.extra = std::move(extra).release();
+  ByteWriter extra;
+  for (const std::string_view key : kExtraTags) {
+    const auto tag = tags.find(std::string{key});
+    extra.text(tag != tags.end() ? std::string_view{tag->second} : std::string_view{});
+  }
+  const bool has_extra = profile.metadata.size() < tags.size();
+  profile.extra = has_extra ? std::move(extra).release() : std::vector<std::byte>{};
 }
 
 std::map<std::string, std::string> tags_of(const Profile& profile) {
   std::map<std::string, std::string> tags{profile.metadata.begin(), profile.metadata.end()};
-  const std::string_view provenance = provenance_tag(profile);
-  if (!provenance.empty()) tags.insert_or_assign(std::string{kProvenanceTag}, provenance);
+  const auto values = extra_tags(profile);
+  for (std::size_t i = 0; i < values.size(); ++i) {
+    if (!values.at(i).empty()) tags.insert_or_assign(std::string{kExtraTags.at(i)}, values.at(i));
+  }
   return tags;
 }
 
-Access PeerFilter::access(const NodeUid& uid, const Profile& profile) const {
-  const MemberTable::Entry* const known = table_.find(uid);
-  const bool is_member =
-      known != nullptr && known->alive() && known->profile->instance == profile.instance;
-  return rule_(provenance_tag(*table_.find(self_)->profile), provenance_tag(profile), is_member);
-}
-
-bool PeerFilter::admit(const MemberRecord& record, TimePoint now) {
-  if (!rule_) return true;
-  const NodeUid& uid = record.head.uid;
-  const auto known = rejected_.find(uid);
-  if (known != rejected_.end() && newer(known->second.record.head, record.head)) return false;
-  if (access(uid, *record.profile) != Access::none) {
-    rejected_.erase(uid);
-    return true;
-  }
-  if (known != rejected_.end() || rejected_.size() < kMaxRejected) {
-    rejected_.insert_or_assign(uid, Rejected{record, now});
-  }
-  return false;
-}
-
-bool PeerFilter::accepts_records_from(const NodeUid& uid) const {
-  if (!rule_) return true;
-  // The profile of a node that is believed dead may be outdated.
-  const MemberTable::Entry* const sender = table_.find(uid);
-  return sender != nullptr && sender->alive() && access(uid, *sender->profile) == Access::records;
-}
-
-void PeerFilter::sweep(TimePoint now) {
-  std::erase_if(rejected_, [&](const auto& entry) {
-    const auto& [uid, rejected] = entry;
-    return now - rejected.seen >= kMemory || access(uid, *rejected.record.profile) != Access::none;
-  });
+bool apply_rule(const AccessRule& rule, const Profile& own, const Profile& peer) {
+  const auto [peer_provenance, peer_replica] = extra_tags(peer);
+  return rule(extra_tags(own).back(), peer_replica, peer_provenance);
 }
 
 }  // namespace muster::gossip

@@ -337,12 +337,7 @@ void Node::Impl::take_stats(TimePoint now) {
   stats.rejection = problems_.recent_rejection(now);
   stats.failed_handshakes = problems_.failed_handshakes(now);
   metrics_.update(*core_, stats, work_.rejected_writes());
-  auto rejected = std::make_shared<std::vector<Member>>();
-  for (const auto& [uid, peer] : core_->filter().rejected()) {
-    rejected->push_back(to_member(peer.record));
-  }
   const std::scoped_lock lock{mutex_};
-  rejected_ = std::move(rejected);
   stats_ = std::move(stats);
 }
 
@@ -373,11 +368,6 @@ std::vector<Endpoint> Node::Impl::last_members() const {
     }
   }
   return last;
-}
-
-MemberList Node::Impl::rejected() const {
-  const std::scoped_lock lock{mutex_};
-  return rejected_;
 }
 
 NodeStats Node::Impl::stats() const {
@@ -426,9 +416,6 @@ MemberList Node::members() const {
 }
 std::vector<Endpoint> Node::last_members() const {
   return impl_->last_members();
-}
-MemberList Node::rejected() const {
-  return impl_->rejected();
 }
 NodeStats Node::stats() const {
   return impl_->stats();

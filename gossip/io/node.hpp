@@ -61,7 +61,7 @@ struct NodeOptions {
   AgentId agent;
   std::optional<Endpoint> agent_endpoint;  // probed before a verdict: does the host answer?
   std::map<std::string, std::string> metadata;
-  AccessRule access;  // empty: every node with the key and the cluster name is accepted
+  AccessRule access;  // empty: the records of all members are accepted
 };
 
 /// What one node answered.
@@ -123,8 +123,6 @@ class Node {
   /// Where others listen, the living first: to be kept on disk and given as `join` at the next
   /// start. Empty while this node knows nobody: keep what is on disk then.
   std::vector<Endpoint> last_members() const;
-  /// The nodes that NodeOptions::access has recently rejected, as of the last second.
-  MemberList rejected() const;
   /// As of the last second.
   NodeStats stats() const;
   Endpoint local_endpoint() const;

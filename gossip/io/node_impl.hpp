@@ -44,7 +44,6 @@ class Node::Impl {
   void stop();
   MemberList members() const;
   std::vector<Endpoint> last_members() const;
-  MemberList rejected() const;
   NodeStats stats() const;
   Endpoint local() const { return options_.listen; }
   bool set_keys(std::vector<Key> keys);
@@ -172,7 +171,6 @@ class Node::Impl {
   std::map<NodeUid, Member> members_;  // those of core_; guarded by mutex_
   std::uint64_t member_changes_ = 0;   // likewise
   mutable MemberList listed_;          // likewise; null: somebody has changed
-  MemberList rejected_;                // likewise
   NodeStats stats_;                    // guarded by mutex_
 };
 

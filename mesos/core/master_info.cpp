@@ -59,6 +59,22 @@ Result<MasterInfo, std::string> parse_master_info(std::string_view json) {
   return MasterInfo{*found, std::move(name)};
 }
 
+MesosLeader parse_get_master(std::string_view json) {
+  const auto member = [](std::string_view object, std::string_view name) {
+    std::string_view value;
+    JsonScan scan{object};
+    scan.object([&](std::string_view key) {
+      if (key == name) value = scan.skip();
+    });
+    return value;
+  };
+  const std::string_view info = member(member(json, "get_master"), "master_info");
+  Problems ignored;
+  MesosLeader leader{ElementParser{ignored}.text(member(info, "id")).value_or(std::string{})};
+  if (const auto master = parse_master_info(info)) leader.address = to_string(master->endpoint);
+  return leader;
+}
+
 std::optional<std::string> version_that_streams_less(std::string_view json) {
   std::string_view member;
   JsonScan scan{json};

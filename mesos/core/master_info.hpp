@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/endpoint.hpp"
+#include "base/mesos_leader.hpp"
 #include "base/result.hpp"
 
 namespace muster::mesos {
@@ -22,6 +23,9 @@ struct MasterInfo {
 /// `ip`, which has the octets in the byte order of whoever wrote it, is not read. The error is
 /// what was expected.
 Result<MasterInfo, std::string> parse_master_info(std::string_view json);
+
+/// Reads the response to GET_MASTER. The leader is unknown if the response has no ID.
+MesosLeader parse_get_master(std::string_view json);
 
 /// The version in a master's answer to GET /version, if it is known not to stream everything:
 /// before Mesos 1.7 a SUBSCRIBE stream lacks some updates of tasks (MESOS-9000), before 1.4 new

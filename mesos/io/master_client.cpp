@@ -86,6 +86,21 @@ asio::awaitable<void> MasterClient::check_version(Target target,
   if (error.empty()) old_version = version_that_streams_less(body);
 }
 
+asio::awaitable<void> MasterClient::identify(Target target, MesosLeader& leader) {
+  HttpRequest request;
+  request.post = true;
+  request.target = "/api/v1";
+  request.body = R"({"type":"GET_MASTER"})";
+  request.aside = true;
+  auto response = co_await send(std::move(target), std::move(request));
+  if (!response || response->head.status != 200) co_return;
+  std::string body;
+  const std::string error = co_await read_body(*response, body);
+  if (!error.empty()) co_return;
+  leader = parse_get_master(body);
+  if (leader.address.empty()) leader.address = to_string(response->target.url);
+}
+
 asio::awaitable<std::string> MasterClient::read_body(Response& response, std::string& body) {
   return read_answer(response.session, response.head, body,
                      {context_.options.max_response_bytes, context_.options.response_timeout,

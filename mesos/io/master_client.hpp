@@ -13,6 +13,7 @@
 #include "base/io/http/ask.hpp"
 #include "base/io/http/session.hpp"
 #include "base/io/resolver.hpp"
+#include "base/mesos_leader.hpp"
 #include "mesos/io/observer.hpp"
 #include "mesos/io/redirect.hpp"
 
@@ -62,6 +63,8 @@ class MasterClient {
   /// Sets `old_version` if the master's version does not stream every change.
   boost::asio::awaitable<void> check_version(Target target,
                                              std::optional<std::string>& old_version);
+  /// Sets `leader` if the master, or the one that it redirects to, responds to GET_MASTER.
+  boost::asio::awaitable<void> identify(Target target, MesosLeader& leader);
 
  private:
   boost::asio::awaitable<Result<Response, std::string>> send_once(Target target,

@@ -224,6 +224,11 @@ asio::awaitable<Ending> Observer::Impl::visit(Target target) {
     std::optional<std::string> old;
     co_await either(client_.check_version(found, old), sleep_for(options_.connect_timeout));
     not_found_ = 0;
+    session_leader_ = {};
+    if (identifies_sessions_) {
+      auto identifying = client_.identify(found, session_leader_);
+      co_await either(std::move(identifying), sleep_for(options_.connect_timeout));
+    }
     if (!old) co_return co_await stream(std::move(*opened));
     why = "Mesos " + *old + " does not stream every change";
   }
@@ -423,8 +428,14 @@ asio::awaitable<void> Observer::run() {
 asio::awaitable<Result<std::vector<IpAddress>, std::string>> Observer::agents() {
   return impl_->agents();
 }
-asio::awaitable<Listed> Observer::agent_list() {
-  return impl_->agent_list();
+asio::awaitable<MesosLeader> Observer::query_leader() {
+  return impl_->query_leader();
+}
+void Observer::identify_sessions() {
+  impl_->identify_sessions();
+}
+const MesosLeader& Observer::session_leader() const {
+  return impl_->session_leader();
 }
 void Observer::set_active(bool active) {
   impl_->set_active(active);
@@ -675,6 +686,8 @@ void Observer::Impl::take_polled(Opened& opened, Snapshot& snapshot, std::size_t
   } else if (peer) {
     leader_ = Master{*peer, url.host, true};
   }
+  session_leader_ = {snapshot.master_id, leader_ ? to_string(leader_->endpoint) : to_string(url)};
+  std::erase(session_leader_.id, '"');  // master_id is JSON text
   take_snapshot(snapshot, octets);
   Snapshot unneeded;
   unneeded.tables = state_.release_tasks();
@@ -691,18 +704,41 @@ asio::awaitable<void> Observer::Impl::until_named() {
   while (targets_.list().empty()) co_await change_.async_wait(kToken);
 }
 
+/// Keeps the ZooKeeper session open during a query.
+class Observer::Impl::Asking {
+ public:
+  explicit Asking(Impl& impl) : impl_{impl} { count(1); }
+  ~Asking() { count(-1); }
+  Asking(const Asking&) = delete;
+  Asking& operator=(const Asking&) = delete;
+
+ private:
+  void count(int change) {
+    impl_.asking_ += change;
+    impl_.change_.cancel();
+  }
+  Impl& impl_;
+};
+
+asio::awaitable<MesosLeader> Observer::Impl::query_leader() {
+  // Once ZooKeeper has listed the masters, any of them redirects to the leader.
+  std::optional<Asking> asking;
+  if (targets_.list().empty() || leader_query_failed_) asking.emplace(*this);
+  co_await either(until_named(), sleep_for(kNaming));
+  const std::vector<MasterUrl> masters = targets_.list();  // it may change meanwhile
+  MesosLeader leader;
+  for (const MasterUrl& url : masters) {
+    Target target{url, true, true};  // GCC 12 frees a temporary in here twice
+    auto identifying = client_.identify(std::move(target), leader);
+    co_await either(std::move(identifying), sleep_for(options_.connect_timeout));
+    co_await leave_if_cancelled();
+    if (leader.is_known()) break;
+  }
+  leader_query_failed_ = !leader.is_known();
+  co_return leader;
+}
+
 asio::awaitable<Listed> Observer::Impl::agent_list() {
-  struct Asking {
-    explicit Asking(Impl& impl) : impl_{impl} { set(true); }
-    ~Asking() { set(false); }
-    Asking(const Asking&) = delete;
-    Asking& operator=(const Asking&) = delete;
-    void set(bool asking) {
-      impl_.asking_ += asking ? 1 : -1;
-      impl_.change_.cancel();
-    }
-    Impl& impl_;
-  };
   const Asking asking{*this};
   co_await either(until_named(), sleep_for(kNaming));
   const std::vector<MasterUrl> masters = targets_.list();  // it may change meanwhile

@@ -15,6 +15,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/io/http/validity.hpp"
+#include "base/mesos_leader.hpp"
 #include "base/observation.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
@@ -102,8 +103,13 @@ class Observer {
   /// The error is one sentence. As cheap for the master as a page of its own; not to be repeated
   /// often. Ends with an error when cancelled; the Observer must outlive it.
   boost::asio::awaitable<Result<std::vector<IpAddress>, std::string>> agents();
-  /// Like agents(), but returns the agents themselves, including those that the master waits for.
-  boost::asio::awaitable<Result<std::vector<Agent>, std::string>> agent_list();
+  /// Queries the masters for their leader (GET_MASTER), whether or not it is observed. The leader
+  /// is unknown if all of them fail.
+  boost::asio::awaitable<MesosLeader> query_leader();
+  /// Makes each later subscription identify its master, which costs one more request.
+  void identify_sessions();
+  /// The master that has sent the last snapshot, if it is known.
+  const MesosLeader& session_leader() const;
 
   struct Status {
     std::string state;          // "connecting", "subscribed", "polling", "waiting" or "idle"

@@ -66,7 +66,9 @@ class Observer::Impl {
   asio::awaitable<void> run();
 
   asio::awaitable<Result<std::vector<IpAddress>, std::string>> agents();
-  asio::awaitable<Result<std::vector<Agent>, std::string>> agent_list();
+  asio::awaitable<MesosLeader> query_leader();
+  void identify_sessions() { identifies_sessions_ = true; }
+  const MesosLeader& session_leader() const { return session_leader_; }
 
   const Status& status() const { return status_; }
   const std::map<std::string, http::Validity>& certificates() const {
@@ -91,7 +93,9 @@ class Observer::Impl {
 
  private:
   using Opened = MasterClient::Response;
+  class Asking;
 
+  asio::awaitable<Result<std::vector<Agent>, std::string>> agent_list();
   asio::awaitable<void> watch_masters();
   asio::awaitable<void> visit_next(Ending& ending);
   asio::awaitable<void> until_changed();
@@ -145,7 +149,7 @@ class Observer::Impl {
   asio::steady_timer change_;       // cancelled when active_ or restart_ has changed
   bool active_ = true;
   bool restart_ = false;
-  int asking_ = 0;  // the number of queries for agents, which also need ZooKeeper
+  int asking_ = 0;  // the number of queries outside the session, which also need ZooKeeper
   bool names_are_new_ = false;
   Rng rng_;
   MasterState state_;
@@ -184,6 +188,9 @@ class Observer::Impl {
   std::map<std::string, std::vector<IpAddress>> master_addresses_;  // of names in the list
   std::optional<IpAddress> own_address_;                            // empty: nobody else is told
   std::optional<Master> leader_;
+  bool identifies_sessions_ = false;
+  MesosLeader session_leader_;
+  bool leader_query_failed_ = false;
   std::vector<Master> masters_;  // as last published
   double heartbeat_seconds_ = kDefaultHeartbeatSeconds;
   Backoff backoff_{options_.backoff_min, options_.backoff_max};

@@ -1,6 +1,7 @@
-"""Old state does not revive ended tasks, and clusters that share a gossip key do not merge."""
+"""Every node follows its own master, whatever its history, and old state does not revive ended tasks."""
 
 import contextlib
+import json
 import secrets
 import shutil
 import signal
@@ -10,13 +11,17 @@ import pytest
 from testkit import mentions, mesos, wait_until
 from testkit.daemon import Daemon
 from testkit.namespaces import private_namespaces
-from testkit.web import Handler, Server
+from testkit.programs import MUSTER
+from testkit.skips import require_release
+from testkit.web import Handler, Server, fetch
+
+RELEASE_0_4_0 = "92fc5741"
 
 CONFIG = """
 [node]
 address = "127.0.0.{node}"
 [mesos]
-masters = ["http://{master}"]
+{mesos}
 poll_interval = "1s"
 [gossip]
 listen = "127.0.0.{node}:61420"
@@ -36,13 +41,14 @@ enabled = false
 
 
 class Master(Server):
-    """A master with one agent, which refuses subscriptions."""
+    """A master that refuses subscriptions. A task whose ID ends in `.b` runs on the second of its two agents."""
 
-    def __init__(self, port, origin, lists_agents=True):
-        self.address, self.agent_id = f"127.0.0.1:{port}", f"{origin}-S0"
+    def __init__(self, port, name, answers_calls=True):
+        self.address, self.id = f"127.0.0.1:{port}", name
+        self.agent_ids = [f"{name}-S0", f"{name}-S1"]
         self.tasks = {}  # the host port of each task
         self.completed = []
-        self.recovering = False
+        self.recovering = False  # the second agent has not reregistered
         master = self
 
         class MasterHandler(Handler):
@@ -50,20 +56,32 @@ class Master(Server):
                 self.respond(200, master.state())
 
             def do_POST(self):
-                if b"GET_AGENTS" not in self.read_body() or not lists_agents:
+                call = json.loads(self.read_body())["type"]
+                agents = [{"agent_info": {"id": {"value": agent}, "hostname": "10.1.0.1"}} for agent in master.agent_ids]
+                info = {"id": master.id, "pid": f"master@{master.address}"}
+                bodies = {"GET_AGENTS": {"agents": agents}, "GET_MASTER": {"master_info": info}}
+                if call not in bodies or not answers_calls:
                     return self.respond(403)
-                info = {"id": {"value": master.agent_id}, "hostname": "10.1.0.1"}
-                self.respond(200, {"type": "GET_AGENTS", "get_agents": {"agents": [{"agent_info": info}]}})
+                self.respond(200, {"type": call, call.lower(): bodies[call]})
 
         super().__init__(("127.0.0.1", port), MasterHandler)
 
     def state(self):
         running = self.tasks
-        tasks = [mesos.task(name, [mesos.port(port, f"/{name.partition('.')[0]}:80")], "10.1.0.1", slave_id=self.agent_id)
-                 for name, port in running.items()]
-        completed = [mesos.task(name, state="TASK_KILLED", slave_id=self.agent_id) for name in self.completed if name not in running]
-        state = mesos.state([mesos.agent("10.1.0.1", id=self.agent_id)], tasks, self.address, completed_tasks=completed)
-        return state | {"recovered_slaves": [mesos.agent("10.1.0.2", 9)] if self.recovering else []}
+        agents = [mesos.agent(f"10.1.0.{number + 1}", id=agent) for number, agent in enumerate(self.agent_ids)]
+        registered = agents[:1] if self.recovering else agents
+        tasks = [mesos.task(name, [mesos.port(port, f"/{name.partition('.')[0]}:80")], agent["hostname"], slave_id=agent["id"])
+                 for name, port in running.items() if (agent := agents[name.endswith(".b")]) in registered]
+        completed = [mesos.task(name, state="TASK_KILLED", slave_id=agents[0]["id"]) for name in self.completed if name not in running]
+        state = mesos.state(registered, tasks, self.address, completed_tasks=completed)
+        return state | {"id": self.id, "recovered_slaves": agents[len(registered):]}
+
+    def fail_over(self):
+        self.id += "+"
+
+    def replace_agents(self, tasks):
+        self.fail_over()
+        self.agent_ids, self.tasks = [f"{self.id}-S0", f"{self.id}-S1"], tasks
 
 
 class Nodes:
@@ -78,21 +96,31 @@ class Nodes:
     def master(self, *arguments, **options):
         return self.stack.enter_context(contextlib.closing(Master(*arguments, **options)))
 
-    def start(self, node, master, join):
+    def start(self, node, master, join, observer="auto", program=MUSTER):
+        """`master` is None for a node without masters."""
         if node not in self.daemons:
             self.daemons[node] = self.stack.enter_context(Daemon(self.directory / str(node), api=f"http://127.0.0.{node}:61421"))
         daemon = self.daemons[node]
-        daemon.start(CONFIG.format(node=node, master=master.address, join=[f"127.0.0.{peer}:61420" for peer in join], key=self.key,
+        daemon.command[0] = str(program)
+        section = f'masters = ["http://{master.address}"]\nobserver = "{observer}"' if master else ""
+        daemon.start(CONFIG.format(node=node, mesos=section, join=[f"127.0.0.{peer}:61420" for peer in join], key=self.key,
                                    state=daemon.state_directory))
+        daemon.wait_until(lambda: fetch(daemon.api + "/metrics"), f"node {node} responds")
 
     def stop(self, node):
         self.daemons[node].stop()
 
     def tasks(self, node):
-        return {task["id"] for task in self.daemons[node].get("/v1/tasks")}
+        return {task["id"] for task in json.loads(fetch(self.daemons[node].api + "/v1/tasks") or "[]")}
 
     def status(self, node):
         return self.daemons[node].get("/v1/status")
+
+    def conflict(self, node):
+        return next((problem["text"] for problem in self.status(node)["problems"] if problem["kind"] == "cluster_conflict"), "")
+
+    def wait_for_files(self, node, *names):
+        wait_until(lambda: all((self.daemons[node].state_directory / name).exists() for name in names), f"node {node} has saved {names}")
 
     def publishes(self, node):
         return self.status(node).get("gossip", {}).get("role") == "publisher"
@@ -148,11 +176,12 @@ def test_node_with_old_state_revives_no_task(nodes, recovering):
     wait_until(has_merged, "the nodes have one publisher and the master's tasks")
 
 
-@pytest.mark.parametrize("keeps_state, lists_agents", [(False, True), (True, True), (True, False)],
-                         ids=["without_state", "with_state", "agent_list_denied"])
-def test_node_that_moves_to_another_cluster_does_not_merge_them(nodes, keeps_state, lists_agents):
-    production, staging = nodes.master(5050, "production", lists_agents), nodes.master(5051, "staging", lists_agents)
+@pytest.mark.parametrize("keeps_state, answers_calls, has_masters", [(False, True, True), (True, False, True), (True, True, False)],
+                         ids=["without_state", "calls_denied", "without_masters"])
+def test_moved_host_that_keeps_its_agent_id_does_not_merge_clusters(nodes, keeps_state, answers_calls, has_masters):
+    production, staging = nodes.master(5050, "production", answers_calls), nodes.master(5051, "staging", answers_calls)
     production.tasks, staging.tasks = {"web.production": 31000}, {"web.staging": 32000}
+    staging.agent_ids[1] = production.agent_ids[1]
     moved = 13
     for node in (11, 12, moved):
         nodes.start(node, production, (11, 12, moved))
@@ -160,19 +189,98 @@ def test_node_that_moves_to_another_cluster_does_not_merge_them(nodes, keeps_sta
     nodes.wait_for_tasks(production, 11, 12, moved)
     nodes.wait_for_tasks(staging, 21)
     if keeps_state:
-        wait_until((nodes.daemons[moved].state_directory / "state").exists, "the state is saved")
+        nodes.wait_for_files(moved, "state")
 
     nodes.daemons[moved].kill()
     if not keeps_state:
         shutil.rmtree(nodes.daemons[moved].state_directory)
         nodes.daemons[moved].state_directory.mkdir()
-    nodes.start(moved, staging, (21,))
+    nodes.start(moved, staging if has_masters else None, (21,))
 
-    def reports_conflict():
+    def check_separation():
         for node, master in ((11, production), (12, production), (21, staging)):
-            assert nodes.tasks(node) == set(master.tasks), f"node {node} has the tasks of the other cluster"
-        texts = [problem["text"] for problem in nodes.status(moved).get("problems", []) if problem["kind"] == "cluster_conflict"]
-        return texts and mentions(texts[0], production.address, staging.address) and nodes.tasks(moved) == set(staging.tasks)
+            assert nodes.tasks(node) <= set(master.tasks), f"node {node} has the tasks of the other cluster"
+        return True
 
-    wait_until(reports_conflict, "the moved node serves staging, and reports that production contacts it")
+    def all_report_conflict():
+        return check_separation() and all(mentions(nodes.conflict(node), production.address, staging.address) for node in nodes.daemons)
+
+    wait_until(all_report_conflict, "both clusters report the two leaders")
     assert nodes.daemons[moved].metric('muster_problem{kind="cluster_conflict"}') == 1
+
+    publisher = 11 if nodes.publishes(11) else 12
+    nodes.stop(publisher)
+    production.fail_over()
+    production.tasks["web.new"] = 31001
+    nodes.start(publisher, production, (11, 12, moved))
+    wait_until(lambda: check_separation() and all("web.new" in nodes.tasks(node) for node in (11, 12)), "production gets updates")
+    nodes.wait_for_tasks(staging, 21, moved)
+
+
+@pytest.mark.parametrize("stopped", [False, True], ids=["running", "stopped"])
+def test_nodes_without_masters_follow_the_replacement_of_all_agents(nodes, stopped):
+    master, everyone, plain = nodes.master(5050, "production"), (11, 12, 13), (12, 13)
+    master.tasks = {"web.old": 31000}
+    for node in everyone:
+        nodes.start(node, None if node in plain else master, everyone)
+    nodes.wait_for_tasks(master, *everyone)
+    for node in plain if stopped else ():
+        nodes.wait_for_files(node, "state")
+        nodes.stop(node)
+    master.replace_agents({"web.new": 31000})
+    nodes.wait_for_tasks(master, 11)
+    with nodes.frozen(11) if stopped else contextlib.nullcontext():
+        for node in plain if stopped else ():
+            nodes.start(node, None, everyone)
+        wait_until(lambda: all(len(nodes.daemons[node].get("/v1/nodes")) >= 2 for node in plain), "the plain nodes have met")
+    nodes.wait_for_tasks(master, *everyone)
+    master.tasks = master.tasks | {"web.later": 31001}
+    nodes.wait_for_tasks(master, *everyone)
+
+
+def test_missing_agent_delays_no_other_task(nodes):
+    master, everyone, followers = nodes.master(5050, "production"), (11, 12, 13), (12, 13)
+    master.tasks = {"web.old": 31000, "db.b": 31000}
+    for node in everyone:
+        nodes.start(node, master, everyone, observer="no" if node in followers else "auto")
+    nodes.wait_for_tasks(master, *everyone)
+    nodes.wait_for_files(11, "state")
+    nodes.daemons[11].kill()
+    master.fail_over()
+    master.recovering, master.tasks = True, {"web.new": 31001, "db.b": 31000}
+    with nodes.frozen(*followers):
+        nodes.start(11, master, everyone)
+        wait_until(lambda: "web.new" in nodes.tasks(11), "the observer publishes on its own")
+
+    def is_current():
+        assert all("db.b" in nodes.tasks(node) for node in everyone), "a node has dropped the task of the missing agent"
+        return all(nodes.tasks(node) == set(master.tasks) for node in everyone)
+
+    wait_until(is_current, "all nodes have replaced the task on the registered agent")
+    master.recovering, master.tasks = False, master.tasks | {"api.b": 31002}
+    wait_until(is_current, "all nodes have the tasks of the returned agent")
+
+
+@pytest.mark.parametrize("order", [(11, 12, 13, 14), (14, 13, 12, 11)], ids=["observers_first", "observers_last"])
+def test_updates_reach_all_nodes_during_an_upgrade_from_0_4_0_and_a_rollback(nodes, order):
+    old = require_release(RELEASE_0_4_0) / "muster"
+    master, plain = nodes.master(5050, "production"), 14
+    master.tasks = {"web.0": 31000}
+
+    def start(node, program):
+        nodes.start(node, None if node == plain else master, (11, 12), observer="no" if node == 13 else "auto", program=program)
+
+    def is_current():
+        assert not any(map(nodes.conflict, order))
+        return all(nodes.tasks(node) == set(master.tasks) for node in order) and sum(map(nodes.publishes, order)) == 1
+
+    for node in order:
+        start(node, old)
+    nodes.wait_for_tasks(master, *order)
+    for step, (node, program) in enumerate([(node, program) for program in (MUSTER, old) for node in order], 1):
+        nodes.stop(node)
+        start(node, program)
+        if step % 2:
+            master.fail_over()
+        master.tasks = {"web.0": 31000, f"web.{step}": 31000 + step}
+        wait_until(is_current, f"all nodes have the task of step {step}", detail=lambda: {one: nodes.tasks(one) for one in order})

@@ -23,13 +23,6 @@ std::vector<Observation> FaultyMesos::hear(std::size_t node, bool anew, TimePoin
   return {events_.begin() + static_cast<std::ptrdiff_t>(next), events_.end()};
 }
 
-std::vector<AgentId> FaultyMesos::agent_ids() const {
-  std::vector<AgentId> ids;
-  ids.reserve(agents_.size());
-  for (const Agent& agent : agents_) ids.push_back(agent.id);
-  return ids;
-}
-
 Observation FaultyMesos::snapshot() const {
   Observation all;
   all.snapshot = true;
@@ -109,13 +102,14 @@ void FaultyMesos::end(const TaskKey& key, GoneReason reason, TimePoint now) {
   emit(std::move(event));
 }
 
-void FaultyMesos::replace_agent(unsigned agent, TimePoint now) {
+void FaultyMesos::replace_agent(unsigned agent, TimePoint now, const AgentId& id) {
   const AgentId former = agents_[agent].id;
   if (!is_registered(former)) return;
   for (const TaskKey& key : std::set{running_}) {
     if (lives_.at(key).task.agent_id == former) end(key, GoneReason::lost, now);
   }
   agents_[agent] = new_agent(agent);
+  if (!id.empty()) agents_[agent].id = id;
   Observation event;
   event.agents_gone = {former};
   event.agents = {agents_[agent]};

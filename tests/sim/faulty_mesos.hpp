@@ -30,7 +30,7 @@ class FaultyMesos final : public Feed {
   FaultyMesos(std::string name, std::uint8_t network);
 
   std::vector<Observation> hear(std::size_t node, bool anew, TimePoint now) override;
-  std::vector<AgentId> agent_ids() const override;
+  MesosLeader leader() const override { return {name_ + std::to_string(term_), "master:5050"}; }
   bool is_frozen() const override { return frozen_; }
   /// Returns the state of an agent. It forgets a completed task after a second.
   Observation of_agent(unsigned agent, TimePoint now) const;
@@ -38,7 +38,9 @@ class FaultyMesos final : public Feed {
   /// Starts and ends tasks of an app until it has `instances`.
   void scale(const std::string& app, std::size_t instances, TimePoint now);
   /// Ends the agent's tasks, and registers an agent with a new ID at the same address.
-  void replace_agent(unsigned agent, TimePoint now);
+  /// `id` is the ID of an agent that has moved here from another cluster.
+  void replace_agent(unsigned agent, TimePoint now, const AgentId& id = {});
+  const AgentId& agent_id(unsigned agent) const { return agents_[agent].id; }
   /// The leader stops sending until the next failover.
   void freeze() { frozen_ = true; }
   /// Elects a master that knows no task until its agent reregisters.

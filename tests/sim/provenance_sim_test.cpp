@@ -1,5 +1,7 @@
 #include <algorithm>
 #include <array>
+#include <functional>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <set>
@@ -16,6 +18,11 @@
 // 1. No node revives a task that it knew had ended.
 // 2. Once a node has current state, none of its VIPs leads to another app's endpoint.
 // 3. No node drops a running task.
+//
+// The nodes must also make progress, without a restart or a deleted file:
+//
+// 4. Within kRecoveryTime of the last fault, every node has the tasks of its own master.
+// 5. That includes new tasks, and does not depend on agents that the master still waits for.
 using namespace muster;
 using namespace std::chrono_literals;
 using namespace muster::testing;
@@ -28,6 +35,7 @@ constexpr std::size_t kOlderNode = 3;  // in the runs with mixed versions
 constexpr std::size_t kLastNode = kProductionNodes - 1;
 /// The records of different agents arrive separately, and lost datagrams must be repaired.
 constexpr Duration kPropagation{1'000};
+constexpr Duration kRecoveryTime{20'000};
 constexpr std::array kApps{"web", "api", "db"};
 
 /// Checks the invariants for one run of one daemon.
@@ -63,6 +71,8 @@ class Auditor {
     if (misrouted.empty()) routed_well_at_ = now;
     return now - routed_well_at_ > kPropagation ? misrouted : "";
   }
+
+  bool serves(const TaskKey& key) const { return served_.contains(key); }
 
   /// Returns true if the node serves the running tasks, and otherwise only lost ones.
   bool is_exact() const {
@@ -110,7 +120,7 @@ class Trial {
   explicit Trial(std::uint64_t seed)
       : rng_{seed},
         mixed_{seed % 4 == 3},
-        same_master_names_{rng_.chance(50)},
+        has_plain_nodes_{!mixed_ && rng_.chance(60)},
         whole_{kNodes, seed, seed % 4 == 2 ? local_agents() : nullptr, hosts()} {
     whole_.net.check_false_deaths = false;
     whole_.reach_of = [this](std::size_t i) {
@@ -133,7 +143,7 @@ class Trial {
 
   void inject_fault() {
     for (const auto& [i, seat] : whole_.seats) disks_[i].push_back(seat->cluster.save());
-    switch (rng_.below(6)) {
+    switch (rng_.below(8)) {
       case 0:
         restart_from_old_disk();
         break;
@@ -147,7 +157,13 @@ class Trial {
         freeze_leader();
         break;
       case 4:
-        replace_agent();
+        replace_agents();
+        break;
+      case 5:
+        shrink();
+        break;
+      case 6:
+        restore_backup();
         break;
       default:
         move_node();
@@ -178,6 +194,8 @@ class Trial {
     order.reserve(kProductionNodes);
     for (std::size_t i = 0; i < kProductionNodes; ++i) order.push_back(i);
     shuffle(order, rng_);
+    // A node without masters would trust the other cluster while all of its seeds are down.
+    if (has_plain_nodes_) std::iter_swap(order.begin(), std::ranges::find(order, 0));
     for (const std::size_t node : order) whole_.kill(node);
     deploy();
     maybe_fail_over();
@@ -218,18 +236,50 @@ class Trial {
     run(2s);
   }
 
-  /// One agent remains, so that the nodes can recognize their cluster by an old disk.
-  void replace_agent() {
-    log("replace agents");
-    for (unsigned agent = 1; agent < FaultyMesos::kAgents; ++agent) {
-      production_.replace_agent(agent, now());
-    }
+  /// All agents get IDs from a new master, while two nodes may be stopped or partitioned.
+  void replace_agents() {
+    const std::set<std::size_t> away{pick_node(), kLastNode};
+    const std::uint64_t absence = mixed_ ? 0 : rng_.below(3);
+    log("replace all agents, absence " + std::to_string(absence));
+    if (absence == 1)
+      for (const std::size_t node : away) whole_.kill(node);
+    if (absence == 2) isolate(without_master_ = away);
+    run(5s);
+    rebuild_mesos();
     deploy();
+    if (absence != 1) return;
+    for (const std::size_t node : away) whole_.restart(node, disks_.at(node).back());
   }
 
-  /// A production node starts with the configuration of staging, and later moves back.
+  /// Most nodes are switched off, so the others remain a minority of the members.
+  void shrink() {
+    if (mixed_) return restart_all();  // an older node would relay the minority's state
+    log("shrink");
+    const std::array<std::size_t, 3> removed{1, 2, 3};
+    for (const std::size_t node : removed) whole_.kill(node);
+    run(5s);
+    maybe_fail_over();
+    deploy();
+    recover();
+    for (const std::size_t node : removed) whole_.restart(node, old_disk(node));
+  }
+
+  /// All nodes start from their oldest disks, and Mesos knows none of the agents on them.
+  void restore_backup() {
+    log("restore a backup");
+    for (std::size_t i = 0; i < kProductionNodes; ++i) whole_.kill(i);
+    rebuild_mesos();
+    deploy();
+    for (std::size_t i = 0; i < kProductionNodes; ++i) whole_.restart(i, disks_.at(i).front());
+  }
+
+  /// A production node starts with the configuration of staging, and later moves back. Its agent
+  /// keeps its ID.
   void move_node() {
     if (mixed_) return freeze_leader();  // an older node accepts both clusters
+    const AgentId moved_agent = production_.agent_id(2);
+    production_.replace_agent(2, now());
+    staging_.replace_agent(2, now(), moved_agent);
     for (const bool to_staging : {true, false}) {
       const bool keeps_disk = rng_.chance(50);
       log(std::string{"move a node"} + (keeps_disk ? " with its disk" : ""));
@@ -238,7 +288,7 @@ class Trial {
       whole_.kill(kLastNode);
       run(Duration{rng_.below(2'000)});
       moved_ = to_staging;
-      whole_.hosts[kLastNode] = host(to_staging);
+      whole_.hosts[kLastNode] = host(kLastNode, to_staging);
       whole_.restart(kLastNode, keeps_disk ? disk : std::vector<std::byte>{});
       run(6s);
       if (to_staging) recover();
@@ -260,6 +310,14 @@ class Trial {
     run(500ms);
   }
 
+  void rebuild_mesos() {
+    production_.fail_over();
+    for (unsigned agent = 0; agent < FaultyMesos::kAgents; ++agent) production_.reregister(agent);
+    for (unsigned agent = 0; agent < FaultyMesos::kAgents; ++agent) {
+      production_.replace_agent(agent, now());
+    }
+  }
+
   /// In half of the failovers, some agents do not reregister before recover().
   void maybe_fail_over() {
     if (rng_.chance(30)) return;
@@ -279,26 +337,49 @@ class Trial {
         [nodes](std::size_t a, std::size_t b) { return nodes.contains(a) != nodes.contains(b); });
   }
 
-  /// Ends all faults, the network's first, and waits until every node serves its cluster's tasks.
+  /// Ends all faults, the network's first, and checks the progress of every running node.
   void recover() {
     whole_.net.heal();
     without_master_.clear();
+    const std::vector<TaskKey> launched = launch_canaries();
+    await("misses a new task", [&](std::size_t i) {
+      return std::ranges::all_of(launched, [&](const TaskKey& key) {
+        return mesos_of(i).find(key) == nullptr || auditors_.at(i).serves(key);
+      });
+    });
     run(5s);
     for (unsigned agent = 0; agent < FaultyMesos::kAgents; ++agent) production_.reregister(agent);
-    const auto is_settled = [this] {
-      return whole_.publishers().size() == 2 &&
-             std::ranges::all_of(auditors_, [](const auto& one) { return one.second.is_exact(); });
-    };
-    for (int i = 0; i < 80 && !is_settled(); ++i) run(500ms);
-    for (const auto& [i, auditor] : auditors_) {
-      require(i, auditor.is_exact() ? "" : "has not converged");
-    }
-    REQUIRE_MESSAGE(is_settled(), "a cluster has no single publisher after: ", history_);
+    await("has not converged", [this](std::size_t i) { return auditors_.at(i).is_exact(); });
+    await("sees no single publisher",
+          [this](std::size_t) { return whole_.publishers().size() == 2; });
+    for (FaultyMesos* mesos : {&production_, &staging_}) mesos->scale("canary", 0, now());
+    run(kPropagation);
   }
 
-  Whole::Host host(bool staging) {
+  /// Starts a task on each registered agent of both clusters.
+  std::vector<TaskKey> launch_canaries() {
+    std::vector<TaskKey> launched;
+    for (FaultyMesos* mesos : {&production_, &staging_}) {
+      const std::set<TaskKey> before = mesos->running();
+      mesos->scale("canary", FaultyMesos::kAgents, now());
+      std::ranges::set_difference(mesos->running(), before, std::back_inserter(launched));
+    }
+    return launched;
+  }
+
+  void await(const std::string& violation, const std::function<bool(std::size_t)>& is_done) {
+    const auto passes = [&is_done](const auto& seat) { return is_done(seat.first); };
+    const TimePoint deadline = now() + kRecoveryTime;
+    while (now() < deadline && !std::ranges::all_of(whole_.seats, passes)) run(100ms);
+    for (const auto& [i, seat] : whole_.seats) require(i, is_done(i) ? "" : violation);
+  }
+
+  Whole::Host host(std::size_t node, bool staging) {
     Whole::Host settings;
-    if (staging && !same_master_names_) settings.masters = {"staging:5050"};
+    if (has_plain_nodes_ && node >= 2 && node != kProductionNodes) {
+      settings.observes = false;
+      settings.has_masters = node == 2;
+    }
     // Production keeps contacting the address of the node that has moved.
     settings.join = staging ? std::vector<std::size_t>{5, 6} : std::vector<std::size_t>{0, 1, 2, 4};
     if (rng_.chance(30)) settings.clock_error = rng_.chance(50) ? 24h : -24h;
@@ -306,7 +387,7 @@ class Trial {
   }
   std::map<std::size_t, Whole::Host> hosts() {
     std::map<std::size_t, Whole::Host> all;
-    for (std::size_t i = 0; i < kNodes; ++i) all.emplace(i, host(i >= kProductionNodes));
+    for (std::size_t i = 0; i < kNodes; ++i) all.emplace(i, host(i, i >= kProductionNodes));
     all.at(kOlderNode).is_older_release = mixed_;
     return all;
   }
@@ -338,7 +419,7 @@ class Trial {
 
   Rng rng_;
   bool mixed_;
-  bool same_master_names_;
+  bool has_plain_nodes_;  // nodes 2, 3, 4 and 6 are no observers
   FaultyMesos production_{"production", 100};
   FaultyMesos staging_{"staging", 200};
   Whole whole_;
@@ -354,12 +435,36 @@ class Trial {
 
 TEST_SUITE_BEGIN("cluster and gossip");
 
-TEST_CASE("no fault routes traffic to an ended task or to another cluster") {
+TEST_CASE("no fault misroutes traffic, and every node recovers by itself") {
   gossip::sim::for_seeds(12, 8, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     Trial trial{seed};
     for (int i = 0; i < 4; ++i) trial.inject_fault();
   });
+}
+
+TEST_CASE("the rate of leader queries does not grow with the number of nodes") {
+  for (const std::size_t nodes : {5U, 25U}) {
+    CAPTURE(nodes);
+    FaultyMesos mesos{"production", 100};
+    Whole whole{nodes, 3};
+    whole.reach_of = [&mesos](std::size_t) { return &mesos; };
+    const auto queries = [&whole] {
+      std::size_t sum = 0;
+      for (const auto& [i, seat] : whole.seats) sum += seat->queries;
+      return sum;
+    };
+    whole.run_for(10s);
+    const std::size_t at_start = queries();
+    CHECK(at_start <= 2 * nodes);
+    mesos.fail_over();
+    for (unsigned agent = 0; agent < FaultyMesos::kAgents; ++agent) mesos.reregister(agent);
+    whole.run_for(30s);
+    CHECK(queries() - at_start <= 10);
+    for (const auto& [i, seat] : whole.seats) {
+      CHECK(seat->participant->choice().leader() == mesos.leader());
+    }
+  }
 }
 
 TEST_SUITE_END();

@@ -63,10 +63,8 @@ std::vector<Observation> StreamedMaster::hear(std::size_t node, bool anew, TimeP
   return out;
 }
 
-std::vector<AgentId> StreamedMaster::agent_ids() const {
-  std::vector<AgentId> ids;
-  for (const std::string& agent : agents_) ids.emplace_back(agent);
-  return ids;
+MesosLeader StreamedMaster::leader() const {
+  return leads() ? MesosLeader{"master" + std::to_string(life_), "master:5050"} : MesosLeader{};
 }
 
 void StreamedMaster::read(Reader& reader, const std::string& json, std::vector<Observation>& out) {

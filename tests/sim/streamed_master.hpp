@@ -23,7 +23,7 @@ class StreamedMaster final : public Feed {
   StreamedMaster(unsigned agents, std::uint64_t seed, bool polled, TimePoint now);
 
   std::vector<Observation> hear(std::size_t node, bool anew, TimePoint now) override;
-  std::vector<AgentId> agent_ids() const override;
+  MesosLeader leader() const override;
   /// To be called often: agents come back by and by.
   void on_timer(TimePoint now);
   bool leads() const noexcept { return master_.phase() == dev::MasterPhase::leading; }

@@ -25,16 +25,10 @@ std::vector<gossip::RecordWrite> encode_writes(std::vector<cluster::RecordWrite>
   return encoded;
 }
 
-gossip::Access access_rule(std::string_view own, std::string_view peer, bool is_member) {
-  const cluster::PeerAccess access = cluster::peer_access(own, peer, is_member);
-  if (access == cluster::PeerAccess::none) return gossip::Access::none;
-  return access == cluster::PeerAccess::records ? gossip::Access::records
-                                                : gossip::Access::membership;
-}
-
 std::map<std::string, std::string> advertised(std::map<std::string, std::string> tags,
                                               const Whole::Host& host) {
-  if (host.is_older_release) tags.erase(std::string{cluster::kProvenanceKey});
+  if (!host.is_older_release) return tags;
+  for (const std::string_view key : gossip::kExtraTags) tags.erase(std::string{key});
   return tags;
 }
 
@@ -47,13 +41,12 @@ Whole::Whole(std::size_t nodes, std::uint64_t seed, AgentOf agents,
       hosts{std::move(settings)} {
   net.on_effects = [this](std::size_t i, gossip::Effects& fx) { queue_callbacks(i, fx); };
   for (std::size_t i = 0; i < nodes; ++i) {
-    start(i, {}, {});
+    restart(i);
     net.run_for(Duration{net.rng().below(1 + 400 / nodes)});
   }
 }
 
-void Whole::start(std::size_t i, const std::vector<std::byte>& disk,
-                  std::optional<cluster::MesosFingerprint> handed_over) {
+void Whole::restart(std::size_t i, const std::vector<std::byte>& disk) {
   gossip::sim::Cluster::Node& node = net.node(i);
   if (node.running()) kill(i);
   Host& host = hosts[i];
@@ -64,13 +57,13 @@ void Whole::start(std::size_t i, const std::vector<std::byte>& disk,
   Seat& seat = *(seats[i] = std::make_unique<Seat>(options));
   seat.cluster.set_self(node.uid.id());
   if (!disk.empty()) REQUIRE(seat.cluster.restore(disk, net.now(), wall(i)).has_value());
-  cluster::IdentityOptions identity{
-      .masters = host.masters, .handed_over = std::move(handed_over), .seed = net.rng().next()};
-  for (const std::size_t peer : host.join) identity.seeds.push_back(net.node(peer).at);
-  seat.participant.emplace(seat.cluster, node.uid.id(), "auto", false,
-                           std::map<std::string, std::string>{}, net.now(), std::move(identity));
+  cluster::LeaderOptions leader{.has_masters = host.has_masters, .random_seed = net.rng().next()};
+  for (const std::size_t peer : host.join) leader.seeds.push_back(net.node(peer).at);
+  seat.participant.emplace(seat.cluster, node.uid.id(),
+                           host.has_masters && host.observes ? "auto" : "no", false,
+                           std::map<std::string, std::string>{}, net.now(), std::move(leader));
   node.tags = advertised(seat.participant->metadata(), host);
-  node.access = host.is_older_release ? gossip::AccessRule{} : access_rule;
+  node.access = host.is_older_release ? gossip::AccessRule{} : cluster::accepts_records;
   const auto unix_time = std::chrono::floor<std::chrono::seconds>(wall(i).time_since_epoch());
   node.epoch = std::max(node.epoch, static_cast<std::uint32_t>(unix_time.count()));
   net.start(i, host.join);
@@ -90,10 +83,6 @@ void Whole::run_for(Duration time) {
         continue;
       }
       turn(i, *seats.at(i));
-      if (auto next = seats.at(i)->next) {
-        net.leave(i);
-        start(i, {}, std::move(next));
-      }
     }
     if (after_turn) after_turn();
   }
@@ -193,11 +182,6 @@ void Whole::turn(std::size_t i, Seat& seat) {
   const TimePoint now = net.now();
   if (now >= seat.next_election) {
     seat.next_election = now + kElectionInterval;
-    std::vector<Member> rejected;
-    for (const auto& [uid, peer] : net.node(i).core->filter().rejected()) {
-      rejected.push_back(member_of(peer.record));
-    }
-    seat.participant->set_rejected(std::move(rejected));
     elect(i, seat);
   }
   hear_master(i, seat);
@@ -216,9 +200,10 @@ void Whole::hear_master(std::size_t i, Seat& seat) {
   Feed* const master = reach_of(i);
   if (master != nullptr && master->is_frozen()) return;
   if (std::exchange(seat.querying, false)) {
-    std::optional<cluster::MesosFingerprint> listed;
-    if (master != nullptr) listed = cluster::MesosFingerprint::of(master->agent_ids());
-    perform(i, seat, seat.participant->agents_listed(listed, now));
+    ++seat.queries;
+    perform(i, seat,
+            seat.participant->leader_queried(master != nullptr ? master->leader() : MesosLeader{}));
+    elect(i, seat);
   }
   if (master == nullptr) seat.anew = true;  // the connection is lost
   if (master == nullptr || !seat.observing) return;
@@ -226,7 +211,7 @@ void Whole::hear_master(std::size_t i, Seat& seat) {
   for (Observation& said : master->hear(i, std::exchange(seat.anew, false), now)) {
     auto observation = std::make_shared<Observation>(std::move(said));
     Steps steps;
-    const bool admitted = seat.participant->admit(*observation, now, steps);
+    const bool admitted = seat.participant->admit(*observation, master->leader(), now, steps);
     perform(i, seat, steps);
     if (admitted) deliver(i, seat, seat.cluster.begin(std::move(observation), now, wall(i)));
   }
@@ -272,8 +257,9 @@ void Whole::perform(std::size_t i, Seat& seat, const Steps& steps) {
   gossip::Gossip& core = *net.node(i).core;
   const Host& host = hosts.at(i);
   if (steps.stop_publishing) net.stop_publishing(i);
-  if (steps.yield_to && !host.is_older_release) {
-    core.discard(cluster::published_prefixes(), *gossip::NodeUid::parse(steps.yield_to->str()));
+  if (steps.leaves_cluster) core.discard({""}, net.node(i).uid);
+  if (steps.discard_replica && !host.is_older_release) {
+    core.discard(cluster::published_prefixes(), {});
   }
   if (steps.metadata) net.set_tags(i, advertised(*steps.metadata, host));
   if (steps.begin_publishing) net.begin_publishing(i, cluster::published_prefixes());
@@ -289,8 +275,7 @@ void Whole::perform(std::size_t i, Seat& seat, const Steps& steps) {
     seat.observing = *steps.observe;
   }
   if (steps.observe_anew) seat.anew = true;
-  if (steps.query_agents) seat.querying = true;
-  if (steps.restart_in) seat.next = steps.restart_in;
+  if (steps.query_leader) seat.querying = true;
 }
 
 }  // namespace muster::testing

@@ -32,8 +32,8 @@ class Feed {
   virtual ~Feed() = default;
   /// What it has said since this node last heard it; `anew`: from a snapshot on.
   virtual std::vector<Observation> hear(std::size_t node, bool anew, TimePoint now) = 0;
-  /// Returns the response to GET_AGENTS.
-  virtual std::vector<AgentId> agent_ids() const = 0;
+  /// Returns the response to GET_MASTER.
+  virtual MesosLeader leader() const = 0;
   /// A frozen master keeps its connections open, but sends nothing.
   virtual bool is_frozen() const { return false; }
 };
@@ -52,11 +52,7 @@ struct World final : Feed {
     if (std::exchange(heard[node], changes) == changes && !anew) return {};
     return {snapshot()};
   }
-  std::vector<AgentId> agent_ids() const override {
-    std::vector<AgentId> ids;
-    for (const unsigned agent : agents) ids.emplace_back("a" + std::to_string(agent));
-    return ids;
-  }
+  MesosLeader leader() const override { return {"world", "master:5050"}; }
   void add(const std::string& id, const std::string& vip, unsigned agent) {
     Task task = testing::make_task(id, "a" + std::to_string(agent));
     task.ports[0].vips = {{VipName{vip}, testing::port(80), Protocol::tcp}};
@@ -107,6 +103,7 @@ inline Member member_of(const gossip::MemberRecord& record) {
   Member member;
   member.id = record.head.uid.id();
   member.status = record.head.status;
+  member.epoch = record.head.epoch;
   member.endpoints = record.profile->endpoints;
   member.metadata = gossip::tags_of(*record.profile);
   return member;
@@ -119,15 +116,15 @@ inline Member member_of(const gossip::MemberTable::Entry& entry) {
 struct Seat {
   explicit Seat(const cluster::ClusterOptions& options) : cluster{options} {}
   cluster::Cluster cluster;
-  std::optional<Participant> participant;         // set after the state is restored
-  std::deque<std::function<void()>> callbacks;    // of gossip::Node, in their order
-  std::optional<cluster::MesosFingerprint> next;  // set: the daemon restarts in this cluster
-  std::optional<Observation> told;                // what its agent said last
+  std::optional<Participant> participant;       // set after the state is restored
+  std::deque<std::function<void()>> callbacks;  // of gossip::Node, in their order
+  std::optional<Observation> told;              // what its agent said last
   TimePoint next_poll{};
   TimePoint next_election{};
   bool observing = false;
   bool anew = true;
   bool querying = false;
+  std::size_t queries = 0;  // for the leader
 };
 
 class Whole {
@@ -137,7 +134,8 @@ class Whole {
 
   /// The settings of one node, which apply from its next start.
   struct Host {
-    std::vector<std::string> masters{"master:5050"};
+    bool has_masters = true;
+    bool observes = true;  // needs masters
     std::vector<std::size_t> join{0, 1, 2, 3};
     std::chrono::seconds clock_error{0};
     /// Gossips like a release before 0.4.0: it neither advertises nor checks provenance.
@@ -151,7 +149,7 @@ class Whole {
     seats.erase(i);
   }
   /// With `disk`, what Cluster::save() gave.
-  void restart(std::size_t i, const std::vector<std::byte>& disk = {}) { start(i, disk, {}); }
+  void restart(std::size_t i, const std::vector<std::byte>& disk = {});
   void run_for(Duration time);
   std::vector<std::size_t> publishers() const;
   /// Everybody serves what the master says, at the same addresses.
@@ -170,8 +168,6 @@ class Whole {
   std::size_t records_a_turn = std::numeric_limits<std::size_t>::max();
 
  private:
-  void start(std::size_t i, const std::vector<std::byte>& disk,
-             std::optional<cluster::MesosFingerprint> handed_over);
   cluster::Cluster::WallTime wall(std::size_t i);
   void queue_callbacks(std::size_t i, gossip::Effects& fx);
   void queue_records(std::size_t i, Seat& seat, std::vector<gossip::RecordWrite> records);

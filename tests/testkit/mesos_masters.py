@@ -22,7 +22,8 @@ class MasterHandler(Handler):
     server: "Master"
 
     def do_POST(self) -> None:
-        self.read_body()
+        if b"GET_MASTER" in self.read_body():
+            self.path = "GET_MASTER"
         self.do_GET()
 
     def do_GET(self) -> None:
@@ -39,6 +40,8 @@ class MasterHandler(Handler):
             self.respond(307, headers={"Location": f"//{master.leader}:{PORT}"})
         elif master.recovering and self.path == "/api/v1":
             self.respond(503, "Master has not finished recovery")
+        elif self.path == "GET_MASTER":
+            self.respond(200, {"get_master": {"master_info": {"id": master.hostname}}})
         else:
             master.serialize_state()
             if self.path == "/state":

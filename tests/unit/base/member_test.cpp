@@ -22,7 +22,7 @@ Member member(const char* id, MemberStatus status, std::uint32_t epoch, const ch
 
 }  // namespace
 
-TEST_CASE("who is not alive is listed until a living member of a later epoch has its address") {
+TEST_CASE("who is not alive is listed until a living member has its address") {
   using enum MemberStatus;
   struct Row {
     const char* what;
@@ -39,10 +39,10 @@ TEST_CASE("who is not alive is listed until a living member of a later epoch has
        false},
       {"it said goodbye", member("a", left, 10, "10.0.0.1:61420"),
        member("b", alive, 20, "10.0.0.1:61420"), false},
-      {"who lives there started before it", member("a", daemon_down, 20, "10.0.0.1:61420"),
-       member("b", alive, 10, "10.0.0.1:61420"), true},
+      {"its clock was ahead", member("a", daemon_down, 20, "10.0.0.1:61420"),
+       member("b", alive, 10, "10.0.0.1:61420"), false},
       {"started in the same second", member("a", daemon_down, 20, "10.0.0.1:61420"),
-       member("b", alive, 20, "10.0.0.1:61420"), true},
+       member("b", alive, 20, "10.0.0.1:61420"), false},
       {"the new one is not alive either", member("a", daemon_down, 10, "10.0.0.1:61420"),
        member("b", daemon_down, 20, "10.0.0.1:61420"), true},
       {"another port of the same host", member("a", daemon_down, 10, "10.0.0.1:61420"),

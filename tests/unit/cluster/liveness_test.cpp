@@ -41,6 +41,19 @@ struct Members {
 
 TEST_SUITE_BEGIN("cluster/core/liveness");
 
+TEST_CASE("a dead host stays down when its node ID appears at another address") {
+  Members members{5};
+  members.set(3, 3, MemberStatus::host_down, kStart);
+  Member clone = member(9, MemberStatus::alive);
+  clone.id = member(3, MemberStatus::alive).id;
+  members.liveness.update({&clone, 1}, kStart + 1min);
+  CHECK(members.liveness.down().addresses == std::set{IpAddress{IpAddress::V4{10, 0, 0, 3}}});
+  Member original = member(3, MemberStatus::alive);
+  original.id = NodeId{"regenerated"};
+  members.liveness.update({&original, 1}, kStart + 2min);
+  CHECK(members.down() == 0);
+}
+
 TEST_CASE("only a dead host takes its tasks away: not a stopped, nor a dead daemon") {
   Members members{5};
   members.set(1, 1, MemberStatus::left, kStart + 1s);

@@ -1,14 +1,14 @@
 #include "cluster/core/provenance.hpp"
 
-#include <initializer_list>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include <doctest/doctest.h>
 
 #include "cluster/core/cluster.hpp"
-#include "cluster/core/cluster_identity.hpp"
 #include "cluster/core/election.hpp"
+#include "cluster/core/leader_choice.hpp"
 #include "cluster/core/standing.hpp"
 #include "tests/support/seeds.hpp"
 #include "tests/unit/cluster/samples.hpp"
@@ -22,39 +22,47 @@ namespace {
 
 constexpr TimePoint kStart{1h};
 constexpr Cluster::WallTime kWall{};
-const MesosFingerprint kUnknown{};
-const MesosFingerprint kNoAgents{.kind = MesosFingerprint::Kind::empty};
+const MesosLeader kProduction{"production-1", "10.0.0.100:5050"};
+const MesosLeader kSuccessor{"production-2", "10.0.0.101:5050"};
+const MesosLeader kStaging{"staging-1", "10.9.0.100:5050"};
+using enum ReplicaState;
 
-MesosFingerprint agents(std::initializer_list<const char*> ids) {
-  std::vector<AgentId> all;
-  for (const char* id : ids) all.emplace_back(id);
-  return MesosFingerprint::of(all);
-}
-
-const MesosFingerprint kProduction = agents({"prod-S0", "prod-S1"});
-const MesosFingerprint kStaging = agents({"staging-S0"});
-
-std::string tag(const MesosFingerprint& cluster, const std::string& master = "a:5050",
-                bool provisional = false) {
-  Provenance provenance{.cluster = cluster, .provisional = provisional};
-  provenance.set_masters({master});
-  return to_string(provenance);
-}
-
-Member peer(const std::string& address, const std::string& provenance) {
+Member follower(const std::string& address, const MesosLeader& leader,
+                ReplicaState state = established) {
   Member member;
   member.id = NodeId{address};
   member.endpoints = {{ip(address), port(61420)}};
-  member.metadata = {{std::string{kProvenanceKey}, provenance}};
+  member.metadata = {{std::string{kReplicaKey}, to_string(Provenance{state, leader})}};
   return member;
 }
 
-ClusterIdentity identity_with(const MesosFingerprint& saved,
-                              std::vector<std::string> masters = {"a:5050"}) {
-  ClusterIdentity identity{NodeId{"self"}, {.masters = std::move(masters)}, kStart};
-  identity.restore(saved);
-  return identity;
+Member publisher(const std::string& address, const MesosLeader& leader,
+                 ReplicaState state = established) {
+  Member member = follower(address, leader, state);
+  member.metadata[std::string{kRoleKey}] = to_string(Role::publisher);
+  member.metadata[std::string{kReachKey}] = "yes";
+  return member;
 }
+
+/// A follower whose masters respond immediately.
+struct Follower {
+  explicit Follower(LeaderOptions options, MesosLeader own = {})
+      : masters{std::move(own)}, choice{NodeId{"self"}, std::move(options), kStart} {}
+  /// Returns the last change.
+  LeaderChoice::Change run(Duration time) {
+    auto last = LeaderChoice::Change::none;
+    for (const TimePoint end = now + time; now < end; now += 100ms) {
+      const auto change = choice.update(members, false, now);
+      if (change != LeaderChoice::Change::none) last = change;
+      if (choice.take_query(now)) choice.finish_query(masters);
+    }
+    return last;
+  }
+  MesosLeader masters;
+  LeaderChoice choice;
+  std::vector<Member> members;
+  TimePoint now = kStart;
+};
 
 /// A node without gossip that has restored 20 tasks on agent a1.
 struct Restarted {
@@ -81,12 +89,8 @@ TEST_CASE("a provenance survives its text form, and any damaged text is handled"
   for_each_seed(200, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     Rng rng{seed};
-    std::vector<AgentId> ids;
-    for (std::uint64_t n = rng.below(150); n > 0; --n) {
-      ids.emplace_back(std::to_string(rng.below(9)) + "-S" + std::to_string(n));
-    }
-    Provenance provenance{.cluster = MesosFingerprint::of(ids), .provisional = rng.chance(50)};
-    provenance.set_masters({std::string(rng.below(200), 'M') + " :5050"});
+    const MesosLeader leader{std::string(rng.below(200), 'M'), std::string(rng.below(200), ' ')};
+    const Provenance provenance{static_cast<ReplicaState>(rng.below(3)), sanitized(leader)};
     std::string text = to_string(provenance);
     CHECK(text.size() <= 128);
     CHECK(parse_provenance(text) == provenance);
@@ -97,205 +101,162 @@ TEST_CASE("a provenance survives its text form, and any damaged text is handled"
   });
 }
 
-TEST_CASE("the order and the letter case of the masters do not matter") {
-  Provenance one;
-  Provenance other;
-  one.set_masters({"A:5050", "b:5050"});
-  other.set_masters({"b:5050", "a:5050"});
-  CHECK(one == other);
-}
-
-TEST_CASE("a node accepts records only from its own cluster") {
-  struct Row {
-    std::string own;
-    std::string peer;
-    bool is_member;
-    PeerAccess access;
+TEST_CASE("a node accepts records only from replicas with its own state and leader") {
+  const auto tag = [](ReplicaState state, const MesosLeader& leader) {
+    return to_string(Provenance{state, leader});
   };
-  const std::vector<Row> rows{
-      {tag(kProduction), tag(kStaging), true, PeerAccess::none},
-      {tag(kProduction), tag(agents({"prod-S7", "new-S0"}), "b:5050"), false, PeerAccess::records},
-      {tag(kProduction), "", false, PeerAccess::records},
-      {tag(kUnknown), tag(kProduction), true, PeerAccess::membership},
-      {tag(kUnknown), tag(kUnknown), true, PeerAccess::records},
-      {tag(kUnknown), tag(kUnknown, "b:5050"), true, PeerAccess::membership},
-      {tag(kNoAgents), tag(kNoAgents), false, PeerAccess::records},
-      {tag(kNoAgents), tag(kNoAgents, "b:5050"), false, PeerAccess::none},
-      {tag(kProduction), tag(kNoAgents), false, PeerAccess::none},
-      {tag(kNoAgents), tag(kProduction), true, PeerAccess::records},
-      {tag(kProduction), tag(kProduction, "a:5050", true), true, PeerAccess::membership},
-      {tag(kProduction, "a:5050", true), tag(kProduction), true, PeerAccess::records},
-  };
-  for (const Row& row : rows) {
-    CAPTURE(row.own);
-    CAPTURE(row.peer);
-    CHECK(peer_access(row.own, row.peer, row.is_member) == row.access);
+  const std::string own = tag(established, kProduction);
+  CHECK(accepts_records(own, tag(established, {kProduction.id, "proxy:80"}), ""));
+  CHECK_FALSE(accepts_records(own, tag(established, {kStaging.id, kProduction.address}), ""));
+  CHECK_FALSE(accepts_records(own, tag(established, {}), ""));
+  CHECK_FALSE(accepts_records(own, tag(provisional, kProduction), ""));
+  // Earlier releases name no leader.
+  CHECK(accepts_records(own, "", ""));
+  CHECK(accepts_records(own, "", "0a0b0c0d 1a2b3c4d L- master:5050"));
+  CHECK_FALSE(accepts_records(own, "", "0a0b0c0d 1a2b3c4d -P master:5050"));
+  CHECK(accepts_records(tag(provisional, {}), "", "0a0b0c0d 1a2b3c4d LP master:5050"));
+}
+
+TEST_CASE("a node with masters never follows the publisher of another leader") {
+  Follower node{{.has_masters = true}, kStaging};
+  node.members = {publisher("10.0.0.1", kProduction)};
+  node.run(5s);
+  CHECK(node.choice.leader() == kStaging);
+  CHECK(node.choice.is_foreign(node.members.front()));
+  CHECK(node.choice.conflicts().empty());
+  node.run(LeaderChoice::kConflictDelay);
+  REQUIRE(node.choice.conflicts().size() == 1);
+  CHECK(node.choice.conflicts().front().leader == kProduction);
+  node.members.front().status = MemberStatus::left;
+  node.run(100ms);
+  CHECK(node.choice.conflicts().empty());
+}
+
+TEST_CASE("a failover is no conflict, whichever node notices it first") {
+  Follower node{{.has_masters = true}, kProduction};
+  node.members = {publisher("10.0.0.1", kProduction)};
+  node.run(1s);
+  SUBCASE("the publisher") {
+    node.members = {publisher("10.0.0.1", kSuccessor)};
+    CHECK(node.run(100ms) == LeaderChoice::Change::none);
+    CHECK(node.choice.leader() == kSuccessor);
+    node.masters = kSuccessor;
   }
-}
-
-TEST_CASE("a master that has lost its registry does not move a node to another cluster") {
-  const MesosFingerprint newcomer = agents({"new-S0"});
-  const std::vector<Member> members{peer("10.0.0.1", tag(kProduction))};
-  ClusterIdentity identity = identity_with(kProduction);
-  SUBCASE("a running node, even if a new node knows only the new agent") {
-    REQUIRE(identity.confirm(kProduction, false, kStart));
-    identity.update(members, std::vector{peer("10.0.0.2", tag(newcomer))}, kStart);
-    CHECK(identity.confirm(kNoAgents, false, kStart + 1s));
-    CHECK(identity.confirm(newcomer, false, kStart + 2s));
+  SUBCASE("this node") {
+    node.masters = kSuccessor;
+    while (node.choice.own_leader() != kSuccessor) node.run(100ms);
+    CHECK(node.run(5s) == LeaderChoice::Change::none);
+    node.members = {publisher("10.0.0.1", kSuccessor)};
   }
-  SUBCASE("a restarted node, even if it cannot query the agents") {
-    identity.update(members, {}, kStart);
-    CHECK_FALSE(identity.confirm(newcomer, false, kStart));
-    identity.query_done(std::nullopt, kStart + ClusterIdentity::kSwitchDelay);
-    CHECK_FALSE(identity.distrusts_master());
+  CHECK(node.run(1min) == LeaderChoice::Change::none);
+  CHECK(node.choice.leader() == kSuccessor);
+  CHECK(node.choice.conflicts().empty());
+}
+
+TEST_CASE("a node trusts a publisher while its masters are unreachable, and no longer") {
+  Follower node{{.has_masters = true}};
+  node.members = {publisher("10.0.0.1", kProduction)};
+  node.run(1s);
+  CHECK(node.choice.leader() == kProduction);
+  node.masters = kStaging;
+  CHECK(node.run(5s) == LeaderChoice::Change::moved);
+  CHECK(node.choice.leader() == kStaging);
+}
+
+TEST_CASE("a node without masters follows its seeds, also through an outage of their master") {
+  Follower node{{.seeds = {{ip("10.0.0.1"), port(61420)}}}};
+  node.members = {publisher("10.9.0.1", kStaging)};
+  node.run(1s);
+  CHECK_FALSE(node.choice.leader().is_known());
+  node.members.push_back(follower("10.0.0.1", kProduction));
+  node.run(10min);
+  CHECK(node.choice.leader() == kProduction);
+  node.members.back() = publisher("10.0.0.1", kSuccessor);
+  ++node.members.back().epoch;
+  CHECK(node.run(100ms) == LeaderChoice::Change::rejoined);
+  CHECK(node.choice.leader() == kSuccessor);
+}
+
+TEST_CASE("a node without masters and seeds waits for its own observers, but not forever") {
+  Follower node{{}};
+  node.members = {publisher("10.0.0.1", kProduction)};
+  node.run(1s);
+  node.members.push_back(publisher("10.9.0.1", kStaging));
+  node.run(1min);
+  node.members.front().status = MemberStatus::host_down;
+  node.run(LeaderChoice::kObserverAbsence - 1s);
+  CHECK(node.choice.leader() == kProduction);
+  node.run(2s);
+  CHECK(node.choice.leader() == kStaging);
+}
+
+TEST_CASE("a minority that has lost its publisher is outdated, however late it notices") {
+  std::vector<Member> members{publisher("10.0.0.1", kProduction)};
+  for (const char* address : {"10.0.0.2", "10.0.0.3", "10.0.0.4"}) {
+    members.push_back(follower(address, kProduction));
   }
-  SUBCASE("a restarted node, while the master recovers") {
-    CHECK(identity.confirm(newcomer, true, kStart));
-    CHECK(identity.confirm(newcomer, true, kStart + 5min));
-    CHECK(identity.confirm(kProduction, false, kStart + 5min));
-  }
-  CHECK(identity.confirm(newcomer, false, kStart + 1h));
-  CHECK_FALSE(identity.next_cluster());
-  CHECK(identity.provenance().cluster == kProduction);
-  identity.follow_view(newcomer, true);  // hold-down has ended
-  CHECK(identity.provenance().cluster == newcomer);
-}
-
-TEST_CASE("a node with other masters than its peers keeps its state until it finds their cluster") {
-  const std::vector<Member> members{peer("10.0.0.1", tag(kProduction, "old:5050"))};
-  for (const MesosFingerprint& listed : {kNoAgents, kStaging}) {
-    ClusterIdentity identity = identity_with(kProduction);
-    identity.update(members, {}, kStart);
-    CHECK_FALSE(identity.confirm(listed, false, kStart));
-    CHECK_FALSE(identity.confirm(listed, false, kStart + 9min));
-    CHECK_FALSE(identity.next_cluster());
-    ClusterIdentity replaced = identity;
-    CHECK(replaced.confirm(kProduction, false, kStart + 9min));
-    ClusterIdentity alone = identity;
-    alone.confirm(listed, false, kStart + 10min);
-    CHECK(alone.next_cluster() == listed);
-    identity.update(members, std::vector{peer("10.0.0.2", tag(listed))}, kStart + 9min);
-    identity.confirm(listed, false, kStart + 9min);
-    CHECK(identity.next_cluster() == listed);
-  }
-}
-
-TEST_CASE("the identity follows the gradual replacement of all agents") {
-  ClusterIdentity identity = identity_with(kProduction);
-  identity.follow_view(kStaging, false);
-  CHECK(identity.provenance().cluster == kProduction);
-  identity.follow_view(agents({"prod-S0", "new-S0"}), false);
-  identity.follow_view(agents({"new-S0"}), false);
-  CHECK(identity.confirm(agents({"new-S0"}), false, kStart));
-}
-
-TEST_CASE("a new node that cannot query its masters joins the peers that have the same masters") {
-  ClusterIdentity identity = identity_with(kUnknown);
-  std::vector<Member> members{peer("10.0.0.1", tag(kProduction, "b:5050"))};
-  identity.update(members, {}, kStart);
-  REQUIRE(identity.take_query(kStart));
-  identity.query_done(std::nullopt, kStart);
-  identity.update(members, {}, kStart + 1min);
-  CHECK(identity.provenance().cluster == kUnknown);
-  CHECK(identity.conflicts().size() == 1);
-  members.push_back(peer("10.0.0.2", tag(kStaging)));
-  identity.update(members, {}, kStart + 1min);
-  CHECK(identity.next_cluster() == kStaging);
-}
-
-TEST_CASE("a new node restarts if a foreign member joined just before its identification") {
-  ClusterIdentity identity = identity_with(kUnknown);
-  std::vector<Member> members{peer("10.0.0.2", tag(kStaging)), peer("10.0.0.3", tag(kUnknown))};
-  identity.update(members, {}, kStart);
-  REQUIRE(identity.confirm(kStaging, false, kStart));
-  identity.update(members, {}, kStart + 500ms);
-  REQUIRE_FALSE(identity.next_cluster());
-  Member foreign = peer("10.0.0.1", tag(kProduction, "b:5050"));
-
-  SUBCASE("the member is alive") {}
-  SUBCASE("the member has stopped responding") {
-    foreign.status = MemberStatus::daemon_down;
-  }
-  members.push_back(foreign);
-  identity.update(members, {}, kStart + 1s);
-  CHECK(identity.next_cluster() == kStaging);
-}
-
-TEST_CASE("an outdated member does not restart a node that was identified long ago") {
-  ClusterIdentity identity = identity_with(kUnknown);
-  REQUIRE(identity.confirm(kProduction, false, kStart));
-  std::vector<Member> members{peer("10.0.0.1", tag(kProduction))};
-  identity.update(members, {}, kStart);
-  members.front().status = MemberStatus::host_down;
-  identity.update(members, {}, kStart + 1min);
-  identity.follow_view(agents({"new-S0"}), true);
-  identity.update(members, {}, kStart + 2min);
-  CHECK_FALSE(identity.next_cluster());
-}
-
-TEST_CASE("in a large cluster, a node queries the master only after a conflict") {
-  MesosFingerprint large = kProduction;
-  large.large = true;
-  const std::vector<Member> members{peer("10.0.0.1", tag(large))};
-  for (const MesosFingerprint& saved : {kUnknown, large}) {
-    ClusterIdentity identity = identity_with(saved);
-    identity.update(members, {}, kStart);
-    CHECK(identity.provenance().cluster == large);
-    CHECK_FALSE(identity.take_query(kStart + 1h));
-    identity.update(members, std::vector{peer("10.0.0.2", tag(kStaging))}, kStart + 1h);
-    CHECK(identity.take_query(kStart + 1h + 1s));
-  }
-}
-
-TEST_CASE("two clusters without agents separate when one gets its first agent") {
-  ClusterIdentity identity = identity_with(kUnknown);
-  REQUIRE(identity.confirm(kNoAgents, false, kStart));
-  const std::vector<Member> members{peer("10.0.0.1", tag(kStaging))};
-  for (TimePoint now = kStart; now < kStart + 20s; now += 500ms) {
-    identity.update(members, {}, now);
-    if (identity.take_query(now)) identity.query_done(kNoAgents, now);
-  }
-  CHECK(identity.next_cluster() == kNoAgents);
-}
-
-TEST_CASE("a node without masters leaves a cluster of which it finds no node") {
-  ClusterIdentity identity = identity_with(kProduction, {});
-  const std::vector<Member> rejected{peer("10.0.0.1", tag(kStaging))};
-  identity.update({}, rejected, kStart + 1s);
-  CHECK_FALSE(identity.next_cluster());
-  identity.update({}, rejected, kStart + ClusterIdentity::kSwitchDelay);
-  CHECK(identity.next_cluster() == kUnknown);
-}
-
-TEST_CASE("a minority that has lost its publisher is provisional, however late it notices") {
-  std::vector<Member> members;
-  for (const char* address : {"10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4"}) {
-    members.push_back(peer(address, tag(kProduction)));
-  }
-  members[0].metadata[std::string{kRoleKey}] = to_string(Role::publisher);
-  const Standing::Self follower{.has_replica = true};
-  const Standing::Self publisher{true, true, true, true};
-  Standing standing{NodeId{"self"}, kStart};
-  standing.update(members, follower, kStart);
+  const Standing::Self publishing{true, true, true};
+  Standing standing{NodeId{"self"}};
+  CHECK(standing.update(members, {}, kStart));
   members[0].status = MemberStatus::host_down;
-  standing.update(members, follower, kStart + 10ms);
-  REQUIRE_FALSE(standing.is_provisional());
+  standing.update(members, {}, kStart + 10ms);
+  REQUIRE(standing.state() == established);
   members[1].status = members[2].status = MemberStatus::host_down;
 
   SUBCASE("before it starts a term") {
-    standing.update(members, follower, kStart + 100ms);
-    CHECK(standing.is_provisional());
+    standing.update(members, {}, kStart + 100ms);
+    CHECK(standing.state() == outdated);
   }
   SUBCASE("just after it has started a term") {
-    standing.begin_term(true, false);
-    standing.update(members, publisher, kStart + 100ms);
-    CHECK(standing.is_provisional());
+    standing.update(members, publishing, kStart + 100ms);
+    CHECK(standing.state() == outdated);
   }
   SUBCASE("but not if it has published since long before") {
-    standing.begin_term(true, false);
-    standing.update(members, publisher, kStart + 1min);
-    CHECK_FALSE(standing.is_provisional());
+    standing.update(members, publishing, kStart + 1min);
+    CHECK(standing.state() == established);
   }
+}
+
+TEST_CASE("an established node follows a provisional publisher if it has no other") {
+  std::vector<Member> members{publisher("10.0.0.1", kProduction),
+                              publisher("10.0.0.2", kProduction, provisional)};
+  Standing standing{NodeId{"self"}};
+  standing.update(members, {}, kStart);
+  members.front().status = MemberStatus::host_down;
+  CHECK_FALSE(standing.update(members, {}, kStart + Standing::kMaxGap));
+  CHECK(standing.update(members, {}, kStart + Standing::kMaxGap + 1ms));
+  CHECK(standing.state() == provisional);
+  members.back() = publisher("10.0.0.2", kProduction);
+  CHECK_FALSE(standing.update(members, {}, kStart + 1min));
+  CHECK(standing.state() == established);
+}
+
+TEST_CASE("while the master recovers, a follower keeps only the tasks of missing agents") {
+  Observation before = make_snapshot(20);
+  before.agents.push_back(make_agent("missing"));
+  before.tasks.push_back(make_task("in-doubt", "missing"));
+  Cluster earlier;
+  earlier.observe(before, kStart, kWall);
+  ClusterOptions options;
+  options.replicated = true;
+  Cluster node{options};
+  REQUIRE(node.restore(earlier.save(), kStart, kWall).has_value());
+  Observation snapshot = make_snapshot(1);
+  std::size_t expected = 2;
+  SUBCASE("the master shows tasks") {}
+  SUBCASE("the master hides all tasks") {
+    snapshot.tasks.clear();
+    expected = 21;
+  }
+  snapshot.recovering = true;
+  Cluster source{options};
+  source.lead();
+  source.observe(snapshot, kStart, kWall);
+  while (source.busy()) source.advance(100, kStart, kWall);
+  node.replicate(source.take_writes(), kStart);
+  node.on_timer(kStart + 5s, kWall);
+  CHECK(node.view().tasks().size() == expected);
+  CHECK(node.view().task(key("in-doubt")));
 }
 
 TEST_CASE_FIXTURE(Restarted, "hold-down protects saved tasks only while the master may be wrong") {
@@ -304,8 +265,15 @@ TEST_CASE_FIXTURE(Restarted, "hold-down protects saved tasks only while the mast
     cluster.observe(snapshot, kStart, kWall);
     CHECK(tasks() == 1);
   }
-  SUBCASE("the master is recovering") {
+  SUBCASE("a recovering master lists their agent") {
     snapshot.recovering = true;
+    cluster.observe(snapshot, kStart, kWall);
+    CHECK(tasks() == 1);
+  }
+  SUBCASE("the master waits for their agent") {
+    snapshot.recovering = true;
+    snapshot.agents.clear();
+    snapshot.tasks.clear();
     cluster.observe(snapshot, kStart, kWall);
     cluster.on_timer(kStart + 5min, kWall);
     CHECK(tasks() == 20);

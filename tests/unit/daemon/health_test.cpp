@@ -169,20 +169,12 @@ TEST_CASE("each problem kind is reported with its cause") {
        Level::bad,
        {"gossip.key_file", "1a2b3c4d"}},
       {[](Inputs& p) {
-         p.gossip->own_cluster = "Mesos cluster 11111111 (master 10.0.0.1:5050)";
-         p.gossip->foreign_nodes = {
-             "node 10.9.0.2 belongs to Mesos cluster 22222222 (master 10.9.0.1:5050)"};
+         p.gossip->leader = {"11111111", "10.0.0.1:5050"};
+         p.gossip->other_leaders = {{"10.9.0.2", {"22222222", "10.9.0.1:5050"}}};
        },
        "cluster_conflict",
        Level::warn,
        {"10.0.0.1:5050", "10.9.0.1:5050", "10.9.0.2", "gossip.cluster"}},
-      {[](Inputs& p) {
-         p.gossip->own_cluster = "Mesos cluster 11111111 (master 10.0.0.1:5050)";
-         p.gossip->distrusts_master = true;
-       },
-       "cluster_conflict",
-       Level::warn,
-       {"10.0.0.1:5050", "mesos.masters"}},
       {[](Inputs& p) { p.gossip->down.hosts = {"10.0.0.2"}; },
        "nodes_down",
        Level::warn,

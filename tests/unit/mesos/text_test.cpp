@@ -195,6 +195,16 @@ TEST_CASE("invalid UTF-8 in names becomes U+FFFD") {
   CHECK(master->hostname == std::string{"caf"} + kReplaced);
 }
 
+TEST_CASE("the response to GET_MASTER identifies the leader") {
+  CHECK(parse_get_master(
+            R"({"type":"GET_MASTER","get_master":{"master_info":{"id":"b60db76d","ip":16777343,)"
+            R"("pid":"master@10.0.0.1:5050","address":{"ip":"10.0.0.1","port":5050}}}})") ==
+        MesosLeader{"b60db76d", "10.0.0.1:5050"});
+  for (const char* bad : {"", "[]", R"({"get_master":5})", R"({"get_master":{"master_info":{}}})"}) {
+    CHECK_FALSE(parse_get_master(bad).is_known());
+  }
+}
+
 TEST_CASE("long text is truncated at character boundaries") {
   muster::testing::for_each_seed(50, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
