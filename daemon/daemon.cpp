@@ -72,6 +72,7 @@ struct Handover {
   std::vector<UniqueFd> dns_sockets;  // queries wait in them instead of being refused
   AddressPolicy address_policy;
   RestartBackoff driver_restarts;
+  std::optional<StopSignals> stop_signals;  // set only while a restart is in progress
 };
 
 std::atomic<bool> reload_deferred{false};

@@ -31,6 +31,7 @@ class LeaderCheck {
   /// The leader is unknown if the query failed.
   void finish(const MesosLeader& leader);
 
+  bool has_masters() const noexcept { return has_masters_; }
   /// Returns true until the first query has ended or exceeded kPatience.
   bool is_starting() const noexcept { return starting_; }
   /// Unknown if the last query failed, or if the node has no masters.

@@ -23,6 +23,7 @@ LeaderChoice::Change LeaderChoice::update(std::span<const Member> members, bool 
   const Groups groups = survey(members, now);
   const Group& own = groups.at(leader_.id);
   has_publisher_ = own.publisher != nullptr;
+  if (feeds || has_publisher_) published_at_ = now;
   if (own.observers > 0) observer_seen_at_ = now;
   if (leader_.is_known() && own_leader().id == leader_.id) confirmed_ = true;
   urgency_ = Urgency::routine;
@@ -107,7 +108,8 @@ LeaderChoice::Change LeaderChoice::choose(const Groups& groups, TimePoint now) {
   if (is_contradicted(current)) {
     // A publisher can take some seconds to notice a failover.
     if (!disputed_since_) disputed_since_ = check_.checked_at();
-    if (!confirmed_ || check_.checked_at() - *disputed_since_ >= kConflictDelay) {
+    const Duration grace = confirmed_ ? kConflictDelay : LeaderCheck::kPatience;
+    if (check_.checked_at() - *disputed_since_ >= grace) {
       return switch_to(own_leader(), Change::moved);
     }
   } else {
@@ -155,9 +157,15 @@ LeaderChoice::Verdict LeaderChoice::judge(const Group& group, const Groups& grou
 
 LeaderChoice::Verdict LeaderChoice::judge_by_seeds(const Group& group, const Groups& groups,
                                                    TimePoint now) const {
-  const bool outvoted = std::ranges::any_of(
+  const Group& current = groups.at(leader_.id);
+  // This node's own observers get the time to elect a new publisher.
+  const bool may_elect = current.observers > 0 || check_.has_masters();
+  if (may_elect && published_at_ && !has_publisher_ && now - *published_at_ < kConflictDelay) {
+    return Verdict::reject;
+  }
+  const bool leads_vote = std::ranges::none_of(
       groups, [&group](const auto& other) { return other.second.votes > group.votes; });
-  if (!outvoted && group.votes > groups.at(leader_.id).votes) return Verdict::accept;
+  if (leads_vote && group.votes > current.votes) return Verdict::accept;
   // A former cluster can contact a starting node before its seeds respond.
   if (!seeds_.empty() && now - started_ < LeaderCheck::kPatience) return Verdict::wait;
   const Relation relation =
@@ -165,7 +173,8 @@ LeaderChoice::Verdict LeaderChoice::judge_by_seeds(const Group& group, const Gro
   if (relation == Relation::rival && now - observer_seen_at_ < kObserverAbsence) {
     return Verdict::reject;
   }
-  return !outvoted || relation == Relation::restarted ? Verdict::accept : Verdict::reject;
+  const bool unopposed = leads_vote && current.votes == 0;
+  return unopposed || relation == Relation::restarted ? Verdict::accept : Verdict::reject;
 }
 
 /// Returns true after a failover, and if the successor of this node's publisher names no leader.

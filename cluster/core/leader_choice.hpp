@@ -110,6 +110,7 @@ class LeaderChoice {
   bool confirmed_ = false;      // this node's masters have named leader_ or a predecessor
   bool has_publisher_ = false;  // another node publishes for leader_, and has a master
   TimePoint observer_seen_at_;  // of leader_
+  std::optional<TimePoint> published_at_;    // when leader_ last had a publisher
   std::optional<TimePoint> disputed_since_;  // the masters contradict leader_
   std::size_t alive_ = 1;
   std::map<NodeId, Peer> peers_;

@@ -232,7 +232,7 @@ def test_nodes_without_masters_follow_the_replacement_of_all_agents(nodes, stopp
     with nodes.frozen(11) if stopped else contextlib.nullcontext():
         for node in plain if stopped else ():
             nodes.start(node, None, everyone)
-        wait_until(lambda: all(len(nodes.daemons[node].get("/v1/nodes")) >= 2 for node in plain), "the plain nodes have met")
+        wait_until(lambda: all(len(nodes.daemons[node].get("/v1/nodes")["nodes"]) >= 2 for node in plain), "the plain nodes have met")
     nodes.wait_for_tasks(master, *everyone)
     master.tasks = master.tasks | {"web.later": 31001}
     nodes.wait_for_tasks(master, *everyone)

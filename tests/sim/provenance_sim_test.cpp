@@ -43,6 +43,7 @@ class Auditor {
  public:
   Auditor(const FaultyMesos& mesos, const cluster::Table& restored) : mesos_{&mesos} {
     for (const auto& [key, task] : restored.tasks()) served_.insert(key);
+    saved_ = served_;
   }
 
   /// These two return the violated invariant, or an empty string.
@@ -95,7 +96,7 @@ class Auditor {
     for (const TaskKey& key : served_) {
       const FaultyMesos::Life* const life = mesos_->find(key);
       if (life == nullptr) {
-        if (apps.empty() && current_at_ == TimePoint{}) continue;  // from the saved state
+        if (saved_.contains(key) && current_at_ == TimePoint{}) continue;  // the node has moved
         return "routes to " + key.task.str() + " of another cluster";
       }
       const auto app = apps.find(endpoint(*life));
@@ -110,6 +111,7 @@ class Auditor {
 
   const FaultyMesos* mesos_;
   std::set<TaskKey> served_;
+  std::set<TaskKey> saved_;
   std::set<TaskKey> removed_;
   TimePoint current_at_{};
   TimePoint routed_well_at_ = TimePoint::max();
@@ -255,7 +257,8 @@ class Trial {
   void shrink() {
     if (mixed_) return restart_all();  // an older node would relay the minority's state
     log("shrink");
-    const std::array<std::size_t, 3> removed{1, 2, 3};
+    // Nobody reports the tasks of a removed node that has `source = "agent"`.
+    const std::array<std::size_t, 3> removed{whole_.agent_of ? kLastNode : 1, 2, 3};
     for (const std::size_t node : removed) whole_.kill(node);
     run(5s);
     maybe_fail_over();
@@ -414,7 +417,13 @@ class Trial {
   void run(Duration time) { whole_.run_for(time); }
   void log(const std::string& event) { history_ += event + "; "; }
   void require(std::size_t node, const std::string& violation) const {
-    if (!violation.empty()) FAIL("node ", node, " ", violation, " after: ", history_);
+    if (violation.empty()) return;
+    std::string states;
+    for (const auto& [i, seat] : whole_.seats) {
+      states += "\n" + std::to_string(i) + ": " + std::string{to_string(seat->participant->role())} +
+                ' ' + seat->participant->metadata().at(std::string{cluster::kReplicaKey});
+    }
+    FAIL("node ", node, " ", violation, " after: ", history_, states);
   }
 
   Rng rng_;

@@ -159,7 +159,7 @@ TEST_CASE("a node trusts a publisher while its masters are unreachable, and no l
   node.run(1s);
   CHECK(node.choice.leader() == kProduction);
   node.masters = kStaging;
-  CHECK(node.run(5s) == LeaderChoice::Change::moved);
+  CHECK(node.run(10s) == LeaderChoice::Change::moved);
   CHECK(node.choice.leader() == kStaging);
 }
 
