@@ -13,7 +13,7 @@ from testkit.daemon import Daemon
 from testkit.namespaces import private_namespaces
 from testkit.programs import MUSTER
 from testkit.skips import require_release
-from testkit.web import Handler, Server, fetch
+from testkit.web import Handler, Server
 
 RELEASE_0_4_0 = "92fc5741"
 
@@ -105,13 +105,12 @@ class Nodes:
         section = f'masters = ["http://{master.address}"]\nobserver = "{observer}"' if master else ""
         daemon.start(CONFIG.format(node=node, mesos=section, join=[f"127.0.0.{peer}:61420" for peer in join], key=self.key,
                                    state=daemon.state_directory))
-        daemon.wait_until(lambda: fetch(daemon.api + "/metrics"), f"node {node} responds")
 
     def stop(self, node):
         self.daemons[node].stop()
 
     def tasks(self, node):
-        return {task["id"] for task in json.loads(fetch(self.daemons[node].api + "/v1/tasks") or "[]")}
+        return {task["id"] for task in self.daemons[node].get("/v1/tasks")}
 
     def status(self, node):
         return self.daemons[node].get("/v1/status")

@@ -240,7 +240,8 @@ class Trial {
 
   /// All agents get IDs from a new master, while two nodes may be stopped or partitioned.
   void replace_agents() {
-    const std::set<std::size_t> away{pick_node(), kLastNode};
+    // The simulation has no host failures, which would end the tasks of an absent local reporter.
+    const std::set<std::size_t> away{whole_.agent_of ? 2 : pick_node(), kLastNode};
     const std::uint64_t absence = mixed_ ? 0 : rng_.below(3);
     log("replace all agents, absence " + std::to_string(absence));
     if (absence == 1)
