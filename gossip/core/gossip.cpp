@@ -199,7 +199,11 @@ void Gossip::on_item(const NodeUid& from, const Endpoint& at, Item&& item, TimeP
   } else if (const auto* alert = std::get_if<Alert>(&item)) {
     on_alert(*alert, from, now, fx);
   } else if (!accepts_records_from(from)) {
-    return;
+    // A missing signature is reported anyway, because it may be why this node has no publisher.
+    const auto* ignored = std::get_if<ShardDelta>(&item);
+    if (ignored != nullptr && !shards_.believes(ignored->shard, ignored->head)) {
+      anti_entropy_.distrust(at, now);
+    }
   } else if (auto* delta = std::get_if<ShardDelta>(&item)) {
     on_delta(from, at, std::move(*delta), now);
   } else if (const auto* announce = std::get_if<ShardAnnounce>(&item)) {

@@ -11,7 +11,7 @@ import pytest
 from testkit import mentions, mesos, wait_until
 from testkit.daemon import Daemon
 from testkit.namespaces import private_namespaces
-from testkit.programs import MUSTER
+from testkit.programs import MUSTER, run
 from testkit.skips import require_release
 from testkit.web import Handler, Server
 
@@ -283,3 +283,11 @@ def test_updates_reach_all_nodes_during_an_upgrade_from_0_4_0_and_a_rollback(nod
             master.fail_over()
         master.tasks = {"web.0": 31000, f"web.{step}": 31000 + step}
         wait_until(is_current, f"all nodes have the task of step {step}", detail=lambda: {one: nodes.tasks(one) for one in order})
+
+
+@pytest.mark.parametrize("name, warns", [("muster", True), ("production", False)])
+def test_check_advises_a_cluster_name(nodes, tmp_path, name, warns):
+    config = CONFIG.format(node=11, mesos="", join=[], key=nodes.key, state=tmp_path)
+    path = tmp_path / "muster.toml"
+    path.write_text(config.replace("[gossip]", f'[gossip]\ncluster = "{name}"'))
+    assert ("gossip.cluster" in run(MUSTER, "check", "--config", path).stdout) == warns
