@@ -421,8 +421,9 @@ class Trial {
     if (violation.empty()) return;
     std::string states;
     for (const auto& [i, seat] : whole_.seats) {
-      states += "\n" + std::to_string(i) + ": " + std::string{to_string(seat->participant->role())} +
-                ' ' + seat->participant->metadata().at(std::string{cluster::kReplicaKey});
+      states += "\n" + std::to_string(i) + ": " +
+                std::string{to_string(seat->participant->role())} + ' ' +
+                seat->participant->metadata().at(std::string{cluster::kReplicaKey});
     }
     FAIL("node ", node, " ", violation, " after: ", history_, states);
   }

@@ -200,7 +200,8 @@ TEST_CASE("the response to GET_MASTER identifies the leader") {
             R"({"type":"GET_MASTER","get_master":{"master_info":{"id":"b60db76d","ip":16777343,)"
             R"("pid":"master@10.0.0.1:5050","address":{"ip":"10.0.0.1","port":5050}}}})") ==
         MesosLeader{"b60db76d", "10.0.0.1:5050"});
-  for (const char* bad : {"", "[]", R"({"get_master":5})", R"({"get_master":{"master_info":{}}})"}) {
+  for (const char* bad :
+       {"", "[]", R"({"get_master":5})", R"({"get_master":{"master_info":{}}})"}) {
     CHECK_FALSE(parse_get_master(bad).is_known());
   }
 }
