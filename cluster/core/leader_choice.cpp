@@ -26,7 +26,7 @@ LeaderChoice::Change LeaderChoice::update(std::span<const Member> members, bool 
   if (feeds || has_publisher_) published_at_ = now;
   if (own.observers > 0) observer_seen_at_ = now;
   if (leader_.is_known() && own_leader().id == leader_.id) confirmed_ = true;
-  urgency_ = Urgency::routine;
+  urgency_ = feeds && !leader_.is_known() ? Urgency::doubtful : Urgency::routine;
   const Change change = feeds ? Change::none : choose(groups, now);
   has_publisher_ = groups.contains(leader_.id) && groups.at(leader_.id).publisher != nullptr;
   conflicts_.clear();
@@ -44,9 +44,14 @@ LeaderChoice::Groups LeaderChoice::survey(std::span<const Member> members, TimeP
   std::map<NodeId, Peer> former = std::exchange(peers_, {});
   alive_ = 1;
   for (const Member& member : members) {
-    if (member.id == self_) continue;
+    const auto [state, leader] = provenance_of(member);
+    const bool established = state == ReplicaState::established;
+    if (member.id == self_) {
+      observes_ = member.tag(kObserverKey) != "no";
+      groups.at(leader_.id).is_established |= established;
+      continue;
+    }
     Peer& peer = peers_[member.id] = std::move(former[member.id]);
-    const MesosLeader leader = provenance_of(member).leader;
     const bool publishes = is_working_publisher(member);
     if (peer.leader_id != leader.id || peer.publishes != publishes) peer.named_at = now;
     peer.leader_id = leader.id;
@@ -58,6 +63,7 @@ LeaderChoice::Groups LeaderChoice::survey(std::span<const Member> members, TimeP
     ++alive_;
     Group& group = groups.try_emplace(leader.id, Group{.leader = leader}).first->second;
     if (publishes) group.publisher = &peer;
+    group.is_established |= established && peer.relation == Relation::companion;
     if (member.tag(kObserverKey) == "no" || !leader.is_known()) continue;
     ++group.observers;
     if (std::ranges::find_first_of(member.endpoints, seeds_) != member.endpoints.end()) {
@@ -123,7 +129,8 @@ LeaderChoice::Change LeaderChoice::choose(const Groups& groups, TimePoint now) {
   const Group* best = &current;
   bool waits = false;
   for (const auto& [id, group] : groups) {
-    // A node that has a leader leaves it only for a working publisher.
+    if (best == &current && is_missed_successor(group, current)) best = &group;
+    // Otherwise, a node that has a leader leaves it only for a working publisher.
     if (rank(group) <= rank(*best) || (leader_.is_known() && group.publisher == nullptr)) continue;
     const Verdict verdict = judge(group, groups, now);
     if (verdict == Verdict::accept) best = &group;
@@ -159,7 +166,7 @@ LeaderChoice::Verdict LeaderChoice::judge_by_seeds(const Group& group, const Gro
                                                    TimePoint now) const {
   const Group& current = groups.at(leader_.id);
   // This node's own observers get the time to elect a new publisher.
-  const bool may_elect = current.observers > 0 || check_.has_masters();
+  const bool may_elect = current.observers > 0 || (observes_ && check_.has_masters());
   if (may_elect && published_at_ && !has_publisher_ && now - *published_at_ < kConflictDelay) {
     return Verdict::reject;
   }
@@ -183,6 +190,13 @@ bool LeaderChoice::continues_replica(const Group& group) const {
          (!group.leader.is_known() || group.publisher->relation == Relation::companion);
 }
 
+/// Returns true if this node missed a failover, and no master has responded since. Its companions
+/// then have the only established replica, but no publisher.
+bool LeaderChoice::is_missed_successor(const Group& group, const Group& current) const {
+  return group.is_established && group.publisher == nullptr && !current.is_established &&
+         !has_publisher_ && leader_.is_known() && own_leader().id != leader_.id;
+}
+
 /// Returns true if this node's masters have named another leader since the group's publisher did.
 bool LeaderChoice::is_contradicted(const Group& group) const {
   return group.publisher != nullptr && group.leader.is_known() && own_leader().is_known() &&
@@ -191,7 +205,9 @@ bool LeaderChoice::is_contradicted(const Group& group) const {
 
 LeaderChoice::Change LeaderChoice::publish(const MesosLeader& observed) {
   const MesosLeader leader = sanitized(observed);
-  if (!leader.is_known() || leader.id == leader_.id) return Change::none;
+  if (leader.id == leader_.id) return Change::none;
+  // The previous leader may be outdated, and nodes that know its successor would reject it.
+  if (!leader.is_known()) return switch_to(leader, Change::none);
   const bool leaves_publisher = has_publisher_ && leader_.is_known();
   const Change change = switch_to(leader, leaves_publisher ? Change::moved : Change::none);
   confirmed_ = true;

@@ -49,7 +49,7 @@ class LeaderChoice {
   /// Call it twice a second, and whenever a role changes. `feeds` is true while this node publishes
   /// and has a master.
   Change update(std::span<const Member> members, bool feeds, TimePoint now);
-  /// Takes the leader whose snapshot this node is about to publish.
+  /// Takes the leader whose snapshot this node is about to publish. It may be unknown.
   Change publish(const MesosLeader& leader);
   /// See LeaderCheck::take_query() and LeaderCheck::finish().
   bool take_query(TimePoint now) { return check_.take_query(urgency_, alive_, now); }
@@ -87,7 +87,8 @@ class LeaderChoice {
     MesosLeader leader;
     const Peer* publisher = nullptr;  // one that has a master
     std::size_t observers = 0;
-    std::size_t votes = 0;  // the observers that are seeds
+    std::size_t votes = 0;        // the observers that are seeds
+    bool is_established = false;  // the replica of this node or of a companion is
   };
   using Groups = std::map<std::string, Group>;  // by the leader's ID
   enum class Verdict : std::uint8_t { reject, wait, accept };
@@ -98,6 +99,7 @@ class LeaderChoice {
   Verdict judge(const Group& group, const Groups& groups, TimePoint now) const;
   Verdict judge_by_seeds(const Group& group, const Groups& groups, TimePoint now) const;
   bool continues_replica(const Group& group) const;
+  bool is_missed_successor(const Group& group, const Group& current) const;
   bool is_contradicted(const Group& group) const;
   Change switch_to(const MesosLeader& leader, Change change);
 
@@ -107,6 +109,7 @@ class LeaderChoice {
   LeaderCheck::Urgency urgency_ = LeaderCheck::Urgency::routine;
   TimePoint started_;
   MesosLeader leader_;
+  bool observes_ = true;        // the configuration lets this node become an observer
   bool confirmed_ = false;      // this node's masters have named leader_ or a predecessor
   bool has_publisher_ = false;  // another node publishes for leader_, and has a master
   TimePoint observer_seen_at_;  // of leader_

@@ -190,6 +190,40 @@ TEST_CASE("a node without masters and seeds waits for its own observers, but not
   CHECK(node.choice.leader() == kStaging);
 }
 
+TEST_CASE("a publisher that cannot identify its master stops naming the previous one") {
+  LeaderChoice choice{NodeId{"self"}, {.has_masters = true}, kStart};
+  choice.publish(kProduction);
+  CHECK(choice.publish({}) == LeaderChoice::Change::none);
+  CHECK_FALSE(choice.leader().is_known());
+}
+
+TEST_CASE("a node that missed a failover rejoins its peers while no master responds") {
+  Follower node{{}};
+  node.members = {publisher("10.0.0.1", kProduction)};
+  node.run(1s);
+  Member self = follower("10.0.0.2", kProduction);
+  self.id = NodeId{"self"};
+  node.members = {follower("10.0.0.1", kSuccessor), self};
+  node.run(1s);
+  CHECK(node.choice.leader() == kProduction);  // both replicas are established
+  node.members.back().metadata = follower("10.0.0.2", kProduction, outdated).metadata;
+  CHECK(node.run(100ms) == LeaderChoice::Change::rejoined);
+  CHECK(node.choice.leader() == kSuccessor);
+}
+
+TEST_CASE("a node that may not observe does not wait for an election of its own") {
+  Follower node{{.has_masters = true}};
+  Member self = follower("10.0.0.2", kProduction);
+  self.id = NodeId{"self"};
+  self.metadata[std::string{kObserverKey}] = "no";
+  node.members = {publisher("10.0.0.1", kProduction), self};
+  node.run(1s);
+  node.members.front() = publisher("10.0.0.1", kSuccessor);
+  ++node.members.front().epoch;
+  node.run(1s);
+  CHECK(node.choice.leader() == kSuccessor);
+}
+
 TEST_CASE("a minority that has lost its publisher is outdated, however late it notices") {
   std::vector<Member> members{publisher("10.0.0.1", kProduction)};
   for (const char* address : {"10.0.0.2", "10.0.0.3", "10.0.0.4"}) {
