@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 
 from .execution import Outcome
 from .model import Path
-from .plan import ALL_PATHS, DNS_PATHS
+from .plan import DNS_PATHS
 from .verdict import Kind, Violation
 
 HTTP_503 = "HTTP/1.1 503"
@@ -40,22 +40,8 @@ def has_happened(outcome: Outcome, *operations: str) -> bool:
     return any(str(operation) in operations for operation in outcome.step.history)
 
 
-def is_on_worker(outcome: Outcome, violation: Violation) -> bool:
-    return violation.node in outcome.step.state.layout.workers
-
-
 def is_shadowed(outcome: Outcome, violation: Violation) -> bool:
     return violation.detail.startswith(HTTP_503) and "route_shadowed" in outcome.problems[violation.node]
-
-
-def is_locked_out(outcome: Outcome, violation: Violation) -> bool:
-    return (has_happened(outcome, "replace-all-agents:together", "replace-all-agents:workers-stopped", "full-outage:new-agents") and
-            is_on_worker(outcome, violation) and "cluster_conflict" in outcome.problems[violation.node])
-
-
-def waits_for_missing_agent(outcome: Outcome, violation: Violation) -> bool:
-    return (str(outcome.step.operation) == "rack-outage:agent-missing" and outcome.step.name != "start the missing agent" and
-            is_on_worker(outcome, violation))
 
 
 def is_blocked_by_stopping_app(outcome: Outcome, violation: Violation) -> bool:
@@ -82,11 +68,6 @@ def uses_new_port_index(outcome: Outcome, violation: Violation) -> bool:
 
 
 EXPECTED_FAILURES = (
-    ExpectedFailure("workers reject the observers after all agents got new IDs",
-                    ("agents-replaced-together", "agents-replaced-while-workers-stopped", "outage-with-new-agents"),
-                    FAILED_REQUESTS, ALL_PATHS, is_locked_out),
-    ExpectedFailure("workers ignore a restarted observer while the master waits for an agent",
-                    ("agent-missing-after-rack-outage",), FAILED_REQUESTS, ALL_PATHS, waits_for_missing_agent),
     ExpectedFailure("a stopping app keeps the route from its healthy successor",
                     ("old-app-stops-slowly",), FAILED_REQUESTS, INGRESS, is_blocked_by_stopping_app),
     ExpectedFailure("a suspended app takes its route back before it is healthy",
