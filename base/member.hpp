@@ -45,9 +45,9 @@ struct Member {
   friend bool operator==(const Member&, const Member&) = default;
 };
 
-/// Takes out whoever is not alive and has been replaced: at its first endpoint a living member of a
-/// later epoch is. That is the same node with a new identity, as its disk was lost, or another one
-/// that was given its address; the former one cannot come back there.
+/// Removes each member that is not alive if a live member has the same first endpoint. That is the
+/// same node with a new ID after the loss of its disk, or another node that has been given its
+/// address. The former member cannot return there.
 ///
 /// For people and for counts only. Who works out which hosts are dead, or which news are old, has
 /// to remember the replaced too.
