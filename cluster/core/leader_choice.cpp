@@ -48,7 +48,7 @@ LeaderChoice::Groups LeaderChoice::survey(std::span<const Member> members, TimeP
     const bool established = state == ReplicaState::established;
     if (member.id == self_) {
       observes_ = member.tag(kObserverKey) != "no";
-      groups.at(leader_.id).is_established |= established;
+      if (established) ++groups.at(leader_.id).established;
       continue;
     }
     Peer& peer = peers_[member.id] = std::move(former[member.id]);
@@ -63,7 +63,7 @@ LeaderChoice::Groups LeaderChoice::survey(std::span<const Member> members, TimeP
     ++alive_;
     Group& group = groups.try_emplace(leader.id, Group{.leader = leader}).first->second;
     if (publishes) group.publisher = &peer;
-    group.is_established |= established && peer.relation == Relation::companion;
+    if (established && peer.relation == Relation::companion) ++group.established;
     if (member.tag(kObserverKey) == "no" || !leader.is_known()) continue;
     ++group.observers;
     if (std::ranges::find_first_of(member.endpoints, seeds_) != member.endpoints.end()) {
@@ -190,11 +190,11 @@ bool LeaderChoice::continues_replica(const Group& group) const {
          (!group.leader.is_known() || group.publisher->relation == Relation::companion);
 }
 
-/// Returns true if this node missed a failover, and no master has responded since. Its companions
-/// then have the only established replica, but no publisher.
+/// Returns true if this node missed a failover, and no master has responded since. Most established
+/// replicas then name another leader, but have no publisher.
 bool LeaderChoice::is_missed_successor(const Group& group, const Group& current) const {
-  return group.is_established && group.publisher == nullptr && !current.is_established &&
-         !has_publisher_ && leader_.is_known() && own_leader().id != leader_.id;
+  return group.established > current.established && group.publisher == nullptr && !has_publisher_ &&
+         leader_.is_known() && own_leader().id != leader_.id;
 }
 
 /// Returns true if this node's masters have named another leader since the group's publisher did.

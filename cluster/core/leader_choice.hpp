@@ -88,7 +88,7 @@ class LeaderChoice {
     const Peer* publisher = nullptr;  // one that has a master
     std::size_t observers = 0;
     std::size_t votes = 0;        // the observers that are seeds
-    bool is_established = false;  // the replica of this node or of a companion is
+    std::size_t established = 0;  // replicas of this node and its companions
   };
   using Groups = std::map<std::string, Group>;  // by the leader's ID
   enum class Verdict : std::uint8_t { reject, wait, accept };

@@ -199,14 +199,14 @@ TEST_CASE("a publisher that cannot identify its master stops naming the previous
 
 TEST_CASE("a node that missed a failover rejoins its peers while no master responds") {
   Follower node{{}};
-  node.members = {publisher("10.0.0.1", kProduction)};
+  node.members = {publisher("10.0.0.1", kProduction), follower("10.0.0.3", kProduction)};
   node.run(1s);
   Member self = follower("10.0.0.2", kProduction);
   self.id = NodeId{"self"};
-  node.members = {follower("10.0.0.1", kSuccessor), self};
+  node.members = {follower("10.0.0.1", kSuccessor), follower("10.0.0.3", kProduction), self};
   node.run(1s);
-  CHECK(node.choice.leader() == kProduction);  // both replicas are established
-  node.members.back().metadata = follower("10.0.0.2", kProduction, outdated).metadata;
+  CHECK(node.choice.leader() == kProduction);  // most replicas name it
+  node.members[1] = follower("10.0.0.3", kSuccessor);
   CHECK(node.run(100ms) == LeaderChoice::Change::rejoined);
   CHECK(node.choice.leader() == kSuccessor);
 }
