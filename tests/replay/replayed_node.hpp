@@ -1,6 +1,5 @@
 #pragma once
 
-#include <optional>
 #include <set>
 #include <string>
 
@@ -36,8 +35,7 @@ class ReplayedNode {
 
   daemon::Runtime& runtime_;
   daemon::ClusterState state_;
-  std::optional<cluster::MesosFingerprint> next_cluster_;
-  daemon::GossipModule gossip_{runtime_, state_, next_cluster_};
+  daemon::GossipModule gossip_{runtime_, state_};
   daemon::MesosModule mesos_{runtime_, state_, gossip_};
   daemon::MarathonModule marathon_{runtime_, state_, gossip_};
   lb::VipTable vips_;

@@ -88,7 +88,7 @@ class Simulation {
  public:
   explicit Simulation(std::uint64_t seed) : rng_{seed} {
     for (const char* name : {"a", "b", "c"}) {
-      driver_.add(R"({"id": "/)" + std::string{name} + R"(", "cmd": "x", "instances": 1,
+      driver_.add(R"({"id": "/)" + std::string{name} + R"(", "cmd": "x", "instances": 40,
         "healthChecks": [{"protocol": "HTTP", "gracePeriodSeconds": 10, "intervalSeconds": 10,
                           "maxConsecutiveFailures": 0}]})");
       for (int i = 0; i < 3; ++i) start("/" + std::string{name});
@@ -105,7 +105,7 @@ class Simulation {
       if (one_in(300)) instance.healthy = !instance.healthy;
     }
     if (one_in(35)) end_one();
-    for (const dev::Marathon::Job& job : driver_.marathon.due_checks(driver_.now)) check(job);
+    for (const dev::CheckJob& job : driver_.marathon.due_checks(driver_.now)) check(job);
     if (one_in(300)) {
       outage_seconds_ = 1 + static_cast<int>(rng_.below(60));
       driver_.marathon.take_events();
@@ -122,6 +122,7 @@ class Simulation {
  private:
   static constexpr int kSettled = 75;
   struct Instance {
+    dev::TaskRef task;
     bool healthy = true;
     int began = 0;
     bool passed = false;  // has passed a check under any leader
@@ -133,20 +134,18 @@ class Simulation {
   bool one_in(std::uint64_t times) { return rng_.below(times) == 0; }
 
   void start(const std::string& app) {
-    std::string number = std::to_string(100'000 + made_++);
-    const std::string task = driver_.run(app, 1, "4a8baa1c-e5f3-41f1-a6b8-02fc00" + number);
-    instances_[task] = {.healthy = !one_in(10), .began = now_};
+    const dev::TaskRef task = driver_.run(app);
+    instances_[task.task_id] = {.task = task, .healthy = !one_in(10), .began = now_};
   }
   void end_one() {
     if (instances_.size() < 5) return;
     const auto gone =
         std::next(instances_.begin(), static_cast<int>(rng_.below(instances_.size())));
-    driver_.update(gone->first, dev::MesosState::killed);
-    driver_.marathon.expunge(gone->first, driver_.now);
+    driver_.update(gone->second.task, dev::MesosState::killed);
     instances_.erase(gone);
   }
-  void check(const dev::Marathon::Job& job) {
-    Instance& instance = instances_.at(job.task_id);
+  void check(const dev::CheckJob& job) {
+    Instance& instance = instances_.at(job.task.task_id);
     driver_.marathon.record_result(
         job, instance.healthy ? std::nullopt : std::optional{std::string{"no answer"}},
         driver_.now);
@@ -162,7 +161,7 @@ class Simulation {
   void continue_outage() {
     check_invariants();
     if (--outage_seconds_ > 0) return;
-    if (one_in(2)) driver_.marathon.discard_results(driver_.now);
+    if (one_in(2)) driver_.marathon.elect(driver_.now);
     recovered_at_ = now_;
     watcher_->refresh_all(true);
   }
@@ -187,7 +186,6 @@ class Simulation {
   MarathonDriver driver_;
   std::optional<Watcher> watcher_;
   std::map<std::string, Instance> instances_;
-  int made_ = 0;
   int now_ = 0;
   int outage_seconds_ = 0;
   int recovered_at_ = 0;  // end of the last outage
@@ -202,15 +200,15 @@ constexpr const char* kChecked = R"({"id": "/shop/web", "cmd": "x", "instances":
 TEST_CASE("an instance of the emulated Marathon waits, serves, fails, and outlives its leader") {
   MarathonDriver driver;
   driver.add(kChecked);
-  const std::string old = driver.run("/shop/web", 1);
+  const std::string old = driver.run("/shop/web").task_id;
   Watcher watcher{driver};
   CHECK(watcher.health_of(old) == "nothing");  // it may have served for days
 
   driver.advance(1);
-  const std::string task = driver.run("/shop/web", 1, "4a8baa1c-e5f3-41f1-a6b8-02fc00000002");
+  const dev::CheckJob job{.task = driver.run("/shop/web")};
+  const std::string& task = job.task.task_id;
   watcher.process_events();
   CHECK(watcher.health_of(task) == "pending");
-  const dev::Marathon::Job job{.app_id = "/shop/web", .task_id = task, .check = 0};
   driver.advance(5);
   driver.marathon.record_result(job, "503 Service Unavailable", driver.now);  // in the grace period
   watcher.process_events();
@@ -224,7 +222,7 @@ TEST_CASE("an instance of the emulated Marathon waits, serves, fails, and outliv
   watcher.process_events();
   CHECK(watcher.health_of(task) == "unhealthy");
 
-  driver.marathon.discard_results(driver.now);
+  driver.marathon.elect(driver.now);
   watcher.refresh_all(true);
   CHECK(watcher.health_of(task) == "unhealthy");
   CHECK(watcher.health_of(old) == "nothing");
@@ -233,7 +231,7 @@ TEST_CASE("an instance of the emulated Marathon waits, serves, fails, and outliv
   watcher.process_events();
   CHECK(watcher.health_of(task) == "healthy");
 
-  driver.update(task, dev::MesosState::killed);
+  driver.update(job.task, dev::MesosState::killed);
   watcher.process_events();
   CHECK(watcher.health_of(task) == "nothing");
 }
