@@ -112,6 +112,16 @@ def maintenance(cluster):
 
 
 @contextlib.contextmanager
+def host_down(cluster):
+    """A daemon that another scenario has just restarted may not have announced its network yet."""
+    cluster.wait_for_members()
+    wait_until(lambda: all(node["takes_part"] for network in cluster.get(1, "/v1/networks")["networks"] for node in network["nodes"]),
+               "all nodes take part in the overlay network")
+    with cluster.disconnected(3):
+        yield
+
+
+@contextlib.contextmanager
 def mesos_down(cluster):
     cluster.dev("marathon", "away", 10 * LIMIT)
     try:
@@ -148,7 +158,7 @@ SCENARIOS = {
     "denied-caller": denied_caller,
     "maintenance": maintenance,
     "daemon-down": lambda cluster: cluster.daemon_killed(3),
-    "host-down": lambda cluster: cluster.disconnected(3),
+    "host-down": host_down,
     "mesos-down": mesos_down,
     "misconfigured": misconfigured,
 }
