@@ -72,7 +72,7 @@ def has_expected_tasks(app: App, tasks: list[Json], state: State) -> bool:
 
 
 class Driver:
-    """A context manager for a cluster in the model's initial state. It never asks a daemon about tasks."""
+    """A context manager for a cluster in the model's initial state. It never queries a daemon for tasks."""
 
     def __init__(self, state: State, binaries: Binaries) -> None:
         self._initial_state, self._layout, self._binaries = state, state.layout, binaries

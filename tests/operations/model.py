@@ -66,7 +66,7 @@ class App:
 class State:
     layout: Layout
     apps: tuple[App, ...] = ()
-    stopping_apps: frozenset[str] = frozenset()  # their tasks were told to stop, and have not exited
+    stopping_apps: frozenset[str] = frozenset()  # Marathon is stopping their tasks, which have not exited yet
     hosts_off: frozenset[int] = frozenset()
     daemons_stopped: frozenset[int] = frozenset()
     has_agents: bool = True

@@ -116,7 +116,7 @@ def test_every_node_calls_every_app_on_every_path():
 
 
 def judge(responders, uninterrupted=(), done=0.0, required=True):
-    """Judges one result per second from time 1, with a settling time of 20 s."""
+    """Evaluates one result per second from time 1, with a settling time of 20 s."""
     verdict = Verdict({VIP: Expectation(required, frozenset({BLUE} if required else ()))}, uninterrupted, done, 20)
     verdict.add(Result(VIP, second, responder) for second, responder in enumerate(responders, 1))
     return verdict.is_complete(), [violation.kind for violation in verdict.violations()]
