@@ -151,6 +151,14 @@ asio::awaitable<void> HttpServer::Impl::converse(beast::tcp_stream& socket) {
     const auto [error, octets] = co_await http::async_read(socket, buffer, parser, kToken);
     if (error) co_return;
     const auto& request = parser.get();
+    if (request[http::field::host].find('/') != std::string_view::npos) {
+      ApiResponse rejection;  // as nginx does, although Mesos and Marathon tolerate it
+      rejection.status = 400;
+      rejection.body = "invalid Host header: it must not contain a path";
+      Delivery plain;
+      co_await deliver(socket, render(std::move(rejection), false), plain);
+      co_return;
+    }
     ApiResponse response =
         options.handler({.method = std::string{request.method_string()},
                          .target = std::string{request.target()},

@@ -469,6 +469,7 @@ asio::awaitable<Follower::Response> Follower::get(std::string target) {
   http::HttpRequest request;
   const std::string path = target.substr(0, target.find('?'));
   request.target = std::move(target);
+  request.accept_gzip = true;
   auto asking = send(asker_, url, std::move(request));
   auto answer = co_await std::move(asking);
   if (!answer) {

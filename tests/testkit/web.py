@@ -35,6 +35,15 @@ def fetch(url: str, timeout: float = 10) -> str | None:
 class Handler(http.server.BaseHTTPRequestHandler):
     """The base class for stub servers."""
 
+    def parse_request(self) -> bool:
+        """Rejects a Host header with a path, as nginx does."""
+        if not super().parse_request():
+            return False
+        if "/" in self.headers.get("Host", ""):
+            self.send_error(400, "invalid Host header")
+            return False
+        return True
+
     def respond(self, status: int, body: object = b"", headers: dict[str, str] | None = None) -> None:
         """Sends bytes and strings as they are, and any other body as JSON."""
         self.send_response(status)

@@ -50,6 +50,9 @@ asio::awaitable<std::string> read_answer(HttpSession& session, const HttpHead& h
   Pace pace{limits.grace, Clock::now()};
   for (;;) {
     const auto size = co_await session.read_some(piece, limits.silence);
+    if (!size && size.error() == boost::system::errc::bad_message) {
+      co_return std::string{"the response is not valid gzip data"};
+    }
     if (!size) co_return "the response was interrupted: " + size.error().message();
     if (*size == 0) co_return std::string{};
     if (body.size() + *size > limits.octets) co_return too_large;

@@ -1,6 +1,7 @@
 #include "base/io/http/session.hpp"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include <boost/asio/as_tuple.hpp>
@@ -18,6 +19,7 @@
 #include "base/assert.hpp"
 #include "base/io/http/certificates.hpp"
 #include "base/io/http/connect.hpp"
+#include "base/io/http/gzip_decoder.hpp"
 #include "base/io/token.hpp"
 
 namespace muster::http {
@@ -29,9 +31,12 @@ constexpr std::uint32_t kMaxHeader = 32 * 1024;
 constexpr std::size_t kMaxHeaderValue = 400;
 /// Beast reads no more at once than its buffer has room for, and makes one of 512 octets.
 constexpr std::size_t kReadAhead = std::size_t{64} * 1024;
+/// Compressed bytes per read. Other work on the executor waits while they are decoded.
+constexpr std::size_t kCompressedReadBytes = 4096;
 
+/// Returns `host:port`. Proxies such as nginx reject a Host header with a path (RFC 9110 §7.2).
 std::string host_header(const Url& url) {
-  const std::string whole = to_string(url);
+  const std::string whole = to_string(Url{url.tls, url.host, url.port});
   return whole.substr(whole.find("//") + 2);
 }
 
@@ -46,6 +51,7 @@ std::string serialize(const HttpRequest& request, const Url& url) {
   // Mesos compares media types as text: it rejects a charset parameter with 415, and
   // application/recordio with 406.
   add_header("Accept", request.accept);
+  if (request.accept_gzip) add_header("Accept-Encoding", "gzip");
   if (request.post) {
     add_header("Content-Type", "application/json");
     add_header("Content-Length", std::to_string(request.body.size()));
@@ -111,8 +117,8 @@ class HttpSession::Impl {
   }
 
   asio::awaitable<Result<std::size_t>> read_some(std::span<char> into, Duration limit) {
-    if (tls_) co_return co_await read_on(*tls_, into, limit);
-    co_return co_await read_on(*plain_, into, limit);
+    lowest().expires_after(limit);
+    return gzip_ ? read_gzip(into) : read_raw(into);
   }
 
   std::optional<Validity> peer_validity() {
@@ -132,6 +138,22 @@ class HttpSession::Impl {
   }
 
  private:
+  asio::awaitable<Result<std::size_t>> read_raw(std::span<char> into) {
+    return tls_ ? read_on(*tls_, into) : read_on(*plain_, into);
+  }
+
+  asio::awaitable<Result<std::size_t>> read_gzip(std::span<char> into) {
+    std::array<char, kCompressedReadBytes> compressed{};
+    while (const auto decoded = gzip_->read(into)) {
+      if (*decoded > 0) co_return *decoded;
+      const auto size = co_await read_raw(compressed);
+      if (!size || (*size == 0 && gzip_->complete())) co_return size;
+      if (*size == 0) break;
+      gzip_->feed({compressed.data(), *size});
+    }
+    co_return make_error_code(boost::system::errc::bad_message);
+  }
+
   template <class Stream>
   asio::awaitable<Result<HttpHead>> ask_on(Stream& stream, HttpRequest request, Duration limit) {
     const std::string message = serialize(request, url_);
@@ -146,17 +168,19 @@ class HttpSession::Impl {
     head.status = parser_.get().result_int();
     head.location = value_of(parser_.get(), beast::http::field::location);
     head.www_authenticate = value_of(parser_.get(), beast::http::field::www_authenticate);
-    if (const auto length = parser_.content_length()) head.content_length = *length;
+    if (beast::iequals(parser_.get()[beast::http::field::content_encoding], "gzip")) {
+      gzip_ = std::make_unique<GzipDecoder>();
+    } else if (const auto length = parser_.content_length()) {
+      head.content_length = *length;
+    }
     co_return head;
   }
 
   template <class Stream>
-  asio::awaitable<Result<std::size_t>> read_on(Stream& stream, std::span<char> into,
-                                               Duration limit) {
+  asio::awaitable<Result<std::size_t>> read_on(Stream& stream, std::span<char> into) {
     auto& body = parser_.get().body();
     body.data = into.data();
     body.size = into.size();
-    lowest().expires_after(limit);
     while (!parser_.is_done() && body.size == into.size()) {
       const auto [error, size] =
           co_await beast::http::async_read_some(stream, buffer_, parser_, kToken);
@@ -174,6 +198,7 @@ class HttpSession::Impl {
   std::optional<Tls> tls_;
   beast::flat_buffer buffer_;
   beast::http::response_parser<beast::http::buffer_body> parser_;
+  std::unique_ptr<GzipDecoder> gzip_;  // null unless the body is compressed
 };
 
 HttpSession::HttpSession(asio::any_io_executor executor, Url url, asio::ssl::context* tls)

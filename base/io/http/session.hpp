@@ -25,6 +25,7 @@ struct HttpRequest {
   std::string authorization;                // whole value of the header; empty: none
   std::string accept = "application/json";  // Mesos and Marathon compare it as text
   bool aside = false;                       // a question beside what a status tells of
+  bool accept_gzip = false;                 // not for streams, which compression would delay
 };
 
 /// The head of an answer; header values are cut to what a log line bears.
@@ -32,7 +33,7 @@ struct HttpHead {
   unsigned status = 0;
   std::string location;
   std::string www_authenticate;
-  std::optional<std::uint64_t> content_length;
+  std::optional<std::uint64_t> content_length;  // of the decoded body, so unknown with gzip
 };
 
 /// One connection, one request, one answer read piece by piece. Any wait that takes longer than
@@ -50,7 +51,8 @@ class HttpSession {
   boost::asio::awaitable<Result<void>> connect(std::vector<IpAddress> addresses, Duration limit);
   boost::asio::awaitable<Result<HttpHead>> ask(HttpRequest request, Duration limit);
   /// The next octets of the body, its chunks already joined; 0 at its proper end. A connection
-  /// that ends before that is an error.
+  /// that ends before that is an error. A gzip body is decoded, and is errc::bad_message if
+  /// invalid.
   boost::asio::awaitable<Result<std::size_t>> read_some(std::span<char> into, Duration limit);
   /// The server's end of the connection.
   std::optional<Endpoint> peer() const;
