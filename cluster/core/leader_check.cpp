@@ -1,33 +1,24 @@
 #include "cluster/core/leader_check.hpp"
 
 #include <array>
+#include <utility>
 
 #include "cluster/core/provenance.hpp"
 
 namespace muster::cluster {
-namespace {
 
-/// The mean delay for each node of the cluster, by urgency.
-constexpr std::array kDelayPerNode{Duration{5'000}, Duration{1'000}, Duration{20}};
-
-}  // namespace
-
-LeaderCheck::LeaderCheck(bool has_masters, std::uint64_t seed)
-    : has_masters_{has_masters}, starting_{has_masters}, rng_{seed} {}
-
-bool LeaderCheck::take_query(Urgency urgency, std::size_t nodes, TimePoint now) {
+bool LeaderCheck::take_query(LeaderState state, std::size_t nodes, TimePoint now) {
   if (running_since_ && now - *running_since_ >= kPatience) {
     leader_ = {};
-    starting_ = false;
+    checked_at_ = running_since_;
   }
   if (!has_masters_ || running_since_) return false;
-  if (!due_ || urgency != urgency_) {
-    const Duration per_node = kDelayPerNode.at(static_cast<std::size_t>(urgency));
-    const std::uint64_t mean = static_cast<std::uint64_t>(per_node.count()) * nodes;
+  if (std::exchange(state_, state) != state || !due_) {
+    constexpr std::array<std::uint64_t, 3> kMeanDelayPerNodeMs{5'000, 1'000, 20};  // by state
+    const std::uint64_t mean = kMeanDelayPerNodeMs.at(static_cast<std::size_t>(state)) * nodes;
     due_ = now + Duration{mean / 2 + rng_.below(mean + 1)};
-    urgency_ = urgency;
   }
-  if (!starting_ && now < *due_) return false;
+  if (!is_starting() && now < *due_) return false;
   due_.reset();
   running_since_ = now;
   return true;
@@ -35,9 +26,7 @@ bool LeaderCheck::take_query(Urgency urgency, std::size_t nodes, TimePoint now) 
 
 void LeaderCheck::finish(const MesosLeader& leader) {
   leader_ = sanitized(leader);
-  checked_at_ = running_since_.value_or(checked_at_);
-  running_since_.reset();
-  starting_ = false;
+  checked_at_ = std::exchange(running_since_, std::nullopt);
 }
 
 }  // namespace muster::cluster

@@ -1,7 +1,7 @@
 #include "cluster/core/leader_choice.hpp"
 
 #include <algorithm>
-#include <tuple>
+#include <set>
 #include <utility>
 
 #include "cluster/core/election.hpp"
@@ -9,220 +9,188 @@
 
 namespace muster::cluster {
 
-using Urgency = LeaderCheck::Urgency;
+/// What the live members name. The keys are the IDs of leaders.
+struct LeaderChoice::Survey {
+  std::map<std::string, const Peer*> publishers;  // that have a master
+  std::map<std::string, const Peer*> seeds;       // observers in `gossip.join`
+  std::vector<const Peer*> established;
+  bool has_observer = false;  // that names this node's leader; it may be this node
+};
 
 LeaderChoice::LeaderChoice(NodeId self, LeaderOptions options, TimePoint now)
     : self_{std::move(self)},
       seeds_{std::move(options.seeds)},
       check_{options.has_masters, options.random_seed},
-      started_{now},
-      observer_seen_at_{now} {}
+      published_at_{now} {}
 
 LeaderChoice::Change LeaderChoice::update(std::span<const Member> members, bool feeds,
                                           TimePoint now) {
-  const Groups groups = survey(members, now);
-  const Group& own = groups.at(leader_.id);
-  has_publisher_ = own.publisher != nullptr;
-  if (feeds || has_publisher_) published_at_ = now;
-  if (own.observers > 0) observer_seen_at_ = now;
-  if (leader_.is_known() && own_leader().id == leader_.id) confirmed_ = true;
-  urgency_ = feeds && !leader_.is_known() ? Urgency::doubtful : Urgency::routine;
-  const Change change = feeds ? Change::none : choose(groups, now);
-  has_publisher_ = groups.contains(leader_.id) && groups.at(leader_.id).publisher != nullptr;
-  conflicts_.clear();
-  for (const Member& member : members) {
-    if (member.id != self_) note_conflict(member, groups, feeds || has_publisher_, now);
-  }
+  const Survey live = survey(members, now);
+  const bool follows = live.publishers.contains(leader_.id);
+  // A publisher of an earlier release names no leader that the masters could confirm.
+  const bool confirmed = leader_.is_known() ? feeds || own_leader().id == leader_.id : !feeds;
+  state_ = confirmed ? LeaderState::confirmed : LeaderState::unconfirmed;
+  Change change = Change::none;
+  if (!feeds) change = follows ? verify_publisher(live) : choose_publisher(live, now);
+  if (feeds || live.publishers.contains(leader_.id)) published_at_ = now;
+  note_conflicts(members, live, now);
   return change;
 }
 
-// ---- The other members ----
-
-/// Updates peers_, and returns the groups, which include that of this node.
-LeaderChoice::Groups LeaderChoice::survey(std::span<const Member> members, TimePoint now) {
-  Groups groups{{leader_.id, Group{.leader = leader_}}};
+LeaderChoice::Survey LeaderChoice::survey(std::span<const Member> members, TimePoint now) {
+  Survey live;
   std::map<NodeId, Peer> former = std::exchange(peers_, {});
-  alive_ = 1;
   for (const Member& member : members) {
     const auto [state, leader] = provenance_of(member);
-    const bool established = state == ReplicaState::established;
-    if (member.id == self_) {
-      observes_ = member.tag(kObserverKey) != "no";
-      if (established) ++groups.at(leader_.id).established;
-      continue;
-    }
+    const bool alive = member.status == MemberStatus::alive;
+    const bool observes = alive && leader.is_known() && member.tag(kObserverKey) != "no";
+    if (observes && leader.id == leader_.id) live.has_observer = true;
+    if (member.id == self_) continue;
     Peer& peer = peers_[member.id] = std::move(former[member.id]);
+    // A member that has restarted may have been configured for another cluster.
+    if (peer.epoch != member.epoch) peer = {.epoch = member.epoch, .named_at = now};
     const bool publishes = is_working_publisher(member);
-    if (peer.leader_id != leader.id || peer.publishes != publishes) peer.named_at = now;
-    peer.leader_id = leader.id;
+    if (peer.leader.id != leader.id || peer.publishes != publishes) peer.named_at = now;
+    peer.leader = leader;
     peer.publishes = publishes;
-    const bool restarted = std::exchange(peer.epoch, member.epoch) != member.epoch;
-    if (restarted && peer.relation == Relation::companion) peer.relation = Relation::restarted;
-    if (leader.is_known() && leader.id == leader_.id) peer.relation = Relation::companion;
-    if (member.status != MemberStatus::alive) continue;
-    ++alive_;
-    Group& group = groups.try_emplace(leader.id, Group{.leader = leader}).first->second;
-    if (publishes) group.publisher = &peer;
-    if (established && peer.relation == Relation::companion) ++group.established;
-    if (member.tag(kObserverKey) == "no" || !leader.is_known()) continue;
-    ++group.observers;
-    if (std::ranges::find_first_of(member.endpoints, seeds_) != member.endpoints.end()) {
-      ++group.votes;
+    if (leader.is_known() && leader.id == leader_.id) {
+      peer.history = History::agreed;
+      peer.agreed_leader = leader.id;
+    }
+    if (publishes) live.publishers.emplace(leader.id, &peer);
+    if (alive && state == ReplicaState::established) live.established.push_back(&peer);
+    if (observes &&
+        std::ranges::find_first_of(member.endpoints, seeds_) != member.endpoints.end()) {
+      live.seeds.emplace(leader.id, &peer);
     }
   }
-  return groups;
+  return live;
 }
 
-/// Different leaders are a conflict only while one of them is known to be current.
-void LeaderChoice::note_conflict(const Member& member, const Groups& groups, bool has_source,
-                                 TimePoint now) {
-  Peer& peer = peers_.at(member.id);
-  const bool differs = member.status == MemberStatus::alive && !peer.leader_id.empty() &&
-                       peer.leader_id != leader_.id;
-  if (!differs || !(has_source || groups.at(peer.leader_id).publisher != nullptr)) {
-    return peer.apart_since.reset();
+/// Different leaders are a conflict only while one of them has a publisher.
+void LeaderChoice::note_conflicts(std::span<const Member> members, const Survey& live,
+                                  TimePoint now) {
+  const bool has_source = published_at_ == now;
+  std::set<std::string> noted;
+  conflicts_.clear();
+  for (const Member& member : members) {
+    if (member.id == self_) continue;
+    Peer& peer = peers_.at(member.id);
+    const bool apart = member.status == MemberStatus::alive && peer.leader.is_known() &&
+                       peer.leader.id != leader_.id &&
+                       (has_source || live.publishers.contains(peer.leader.id));
+    peer.apart_since = apart ? std::optional{peer.apart_since.value_or(now)} : std::nullopt;
+    if (now - peer.apart_since.value_or(now) < kConflictDelay) continue;
+    if (has_source) peer.history = History::conflicted;
+    if (noted.insert(peer.leader.id).second) conflicts_.emplace(member.address(), peer.leader);
   }
-  if (!peer.apart_since) peer.apart_since = now;
-  if (now - *peer.apart_since < kConflictDelay) return;
-  if (has_source) peer.relation = Relation::rival;
-  const MesosLeader& leader = groups.at(peer.leader_id).leader;
-  if (std::ranges::find(conflicts_, leader, &Conflict::leader) == conflicts_.end()) {
-    conflicts_.push_back({member.address(), leader});
+}
+
+/// Leaves the current publisher if the masters, or else the seeds, name another leader.
+LeaderChoice::Change LeaderChoice::verify_publisher(const Survey& live) {
+  const Change leave = leader_.is_known() ? Change::moved : Change::none;
+  if (!own_leader().is_known() && !live.seeds.contains(leader_.id)) {
+    for (const auto& [id, seed] : live.seeds) {
+      if (live.publishers.contains(id)) return switch_to(seed->leader, leave);
+    }
   }
+  if (!is_contradicted(*live.publishers.at(leader_.id))) {
+    disputed_since_.reset();
+    return Change::none;
+  }
+  // A publisher can take some seconds to notice a failover.
+  if (!disputed_since_) disputed_since_ = check_.checked_at();
+  const bool lasts = leader_.is_known() && check_.checked_at() - *disputed_since_ >= kConflictDelay;
+  return lasts || live.publishers.contains(own_leader().id) ? switch_to(own_leader(), leave)
+                                                            : Change::none;
+}
+
+/// Looks for another leader, because this node's has no publisher.
+LeaderChoice::Change LeaderChoice::choose_publisher(const Survey& live, TimePoint now) {
+  const auto follow = [this](const Peer& peer) {
+    const bool continues = peer.history == History::agreed || !leader_.is_known();
+    return switch_to(peer.leader, continues ? Change::none : Change::rejoined);
+  };
+  if (own_leader().is_known() && live.publishers.contains(own_leader().id)) {
+    return follow(*live.publishers.at(own_leader().id));
+  }
+  for (const auto& [id, publisher] : live.publishers) {
+    if (id.empty()) return switch_to({}, Change::none);  // there is no leader to compare
+    if (is_contradicted(*publisher)) {
+      state_ = std::max(state_, LeaderState::unconfirmed);
+      // Naming its own leader lets the other cluster report the conflict too.
+      if (!leader_.is_known()) return switch_to(own_leader(), Change::none);
+    } else if (publisher->history == History::agreed || trusts(*publisher, live, now)) {
+      return follow(*publisher);
+    } else if (check_.is_starting() || own_leader().is_known()) {
+      state_ = LeaderState::waiting;
+    }
+  }
+  // During an outage of Mesos, a new node and a node that missed a failover copy their peers.
+  const bool is_new = !leader_.is_known() && !check_.is_starting();
+  for (const Peer* peer : live.established) {
+    const std::string& id = peer->leader.id;
+    if (id.empty() || id == leader_.id || live.publishers.contains(id)) continue;
+    const bool is_successor = peer->history == History::agreed && peer->agreed_leader == leader_.id;
+    const bool is_plausible = live.seeds.empty() && !is_contradicted(*peer);
+    if (is_successor && !is_contradicted(*peer)) return follow(*peer);
+    if (is_new && (is_plausible || live.seeds.contains(id))) return follow(*peer);
+  }
+  return Change::none;
+}
+
+/// Returns true if this node has no response from a master, and follows the publisher unverified.
+bool LeaderChoice::trusts(const Peer& publisher, const Survey& live, TimePoint now) const {
+  if (check_.is_starting() || own_leader().is_known()) return false;
+  const bool has_seed = live.seeds.contains(publisher.leader.id);
+  if (!has_seed && !live.seeds.empty()) return false;
+  const auto outage = now - published_at_;
+  if (publisher.history == History::conflicted) {
+    return !live.has_observer && outage >= kObserverAbsence;
+  }
+  if (live.has_observer) return outage >= kConflictDelay;  // it may still become the publisher
+  // A former cluster can contact a starting node before its seeds respond.
+  return has_seed || seeds_.empty() || outage >= LeaderCheck::kPatience;
+}
+
+/// Returns true if this node's masters have named another leader since the peer named its own.
+bool LeaderChoice::is_contradicted(const Peer& peer) const {
+  return own_leader().is_known() && peer.leader.id != own_leader().id &&
+         check_.checked_at() >= peer.named_at;
+}
+
+LeaderChoice::Change LeaderChoice::publish(const MesosLeader& observed) {
+  const MesosLeader leader = sanitized(observed);
+  if (leader.id == leader_.id) return Change::none;
+  const bool leaves_publisher = std::ranges::any_of(peers_, [this](const auto& entry) {
+    return entry.second.publishes && entry.second.leader.id == leader_.id;
+  });
+  const bool moves = leaves_publisher && leader.is_known() && leader_.is_known();
+  return switch_to(leader, moves ? Change::moved : Change::none);
+}
+
+LeaderChoice::Change LeaderChoice::switch_to(const MesosLeader& leader, Change change) {
+  leader_ = leader;
+  disputed_since_.reset();
+  if (change == Change::moved) {
+    for (auto& [id, peer] : peers_) peer.history = History::none;
+  }
+  return change;
 }
 
 bool LeaderChoice::is_foreign(const Member& member) const {
   const auto found = peers_.find(member.id);
   if (found == peers_.end()) return false;
   const Peer& peer = found->second;
-  return !peer.leader_id.empty() && peer.leader_id != leader_.id &&
-         peer.relation != Relation::companion;
+  return peer.leader.is_known() && peer.leader.id != leader_.id && peer.history != History::agreed;
 }
 
 std::vector<NodeId> LeaderChoice::rivals() const {
   std::vector<NodeId> ids;
   for (const auto& [id, peer] : peers_) {
-    if (peer.relation == Relation::rival) ids.push_back(id);
+    if (peer.history == History::conflicted) ids.push_back(id);
   }
   return ids;
-}
-
-// ---- The choice ----
-
-LeaderChoice::Change LeaderChoice::choose(const Groups& groups, TimePoint now) {
-  const Group& current = groups.at(leader_.id);
-  if (is_contradicted(current)) {
-    // A publisher can take some seconds to notice a failover.
-    if (!disputed_since_) disputed_since_ = check_.checked_at();
-    const Duration grace = confirmed_ ? kConflictDelay : LeaderCheck::kPatience;
-    if (check_.checked_at() - *disputed_since_ >= grace) {
-      return switch_to(own_leader(), Change::moved);
-    }
-  } else {
-    disputed_since_.reset();
-  }
-  const auto rank = [this](const Group& group) {
-    const bool known = group.leader.is_known();
-    return std::tuple{group.publisher != nullptr, known && group.leader.id == own_leader().id,
-                      group.votes, known && group.leader.id == leader_.id, known};
-  };
-  const Group* best = &current;
-  bool waits = false;
-  for (const auto& [id, group] : groups) {
-    if (best == &current && is_missed_successor(group, current)) best = &group;
-    // Otherwise, a node that has a leader leaves it only for a working publisher.
-    if (rank(group) <= rank(*best) || (leader_.is_known() && group.publisher == nullptr)) continue;
-    const Verdict verdict = judge(group, groups, now);
-    if (verdict == Verdict::accept) best = &group;
-    waits = waits || verdict == Verdict::wait;
-  }
-  if (best == &current) {
-    // Naming its own leader lets the other cluster report the conflict too.
-    const auto conflicts = [this](const auto& other) { return is_contradicted(other.second); };
-    if (!leader_.is_known() && !has_publisher_ && std::ranges::any_of(groups, conflicts)) {
-      leader_ = own_leader();
-    }
-    if (leader_.is_known() && (!confirmed_ || disputed_since_)) urgency_ = Urgency::doubtful;
-    if (waits && !has_publisher_) urgency_ = Urgency::blocking;
-    return Change::none;
-  }
-  if (!leader_.is_known() || continues_replica(*best)) return switch_to(best->leader, Change::none);
-  return switch_to(best->leader, has_publisher_ ? Change::moved : Change::rejoined);
-}
-
-LeaderChoice::Verdict LeaderChoice::judge(const Group& group, const Groups& groups,
-                                          TimePoint now) const {
-  // The publisher is of an earlier release, or cannot identify its master.
-  if (!group.leader.is_known()) return Verdict::accept;
-  if (group.leader.id == own_leader().id || continues_replica(group)) return Verdict::accept;
-  if (check_.is_starting()) return Verdict::wait;
-  if (!own_leader().is_known()) return judge_by_seeds(group, groups, now);
-  // Without a publisher, the members may name a predecessor of this node's leader.
-  if (group.publisher == nullptr) return group.votes > 0 ? Verdict::accept : Verdict::reject;
-  return is_contradicted(group) ? Verdict::reject : Verdict::wait;
-}
-
-LeaderChoice::Verdict LeaderChoice::judge_by_seeds(const Group& group, const Groups& groups,
-                                                   TimePoint now) const {
-  const Group& current = groups.at(leader_.id);
-  // This node's own observers get the time to elect a new publisher.
-  const bool may_elect = current.observers > 0 || (observes_ && check_.has_masters());
-  if (may_elect && published_at_ && !has_publisher_ && now - *published_at_ < kConflictDelay) {
-    return Verdict::reject;
-  }
-  const bool leads_vote = std::ranges::none_of(
-      groups, [&group](const auto& other) { return other.second.votes > group.votes; });
-  if (leads_vote && group.votes > current.votes) return Verdict::accept;
-  // A former cluster can contact a starting node before its seeds respond.
-  if (!seeds_.empty() && now - started_ < LeaderCheck::kPatience) return Verdict::wait;
-  const Relation relation =
-      group.publisher != nullptr ? group.publisher->relation : Relation::stranger;
-  if (relation == Relation::rival && now - observer_seen_at_ < kObserverAbsence) {
-    return Verdict::reject;
-  }
-  const bool unopposed = leads_vote && current.votes == 0;
-  return unopposed || relation == Relation::restarted ? Verdict::accept : Verdict::reject;
-}
-
-/// Returns true after a failover, and if the successor of this node's publisher names no leader.
-bool LeaderChoice::continues_replica(const Group& group) const {
-  return group.publisher != nullptr && !has_publisher_ &&
-         (!group.leader.is_known() || group.publisher->relation == Relation::companion);
-}
-
-/// Returns true if this node missed a failover, and no master has responded since. Most established
-/// replicas then name another leader, but have no publisher.
-bool LeaderChoice::is_missed_successor(const Group& group, const Group& current) const {
-  return group.established > current.established && group.publisher == nullptr && !has_publisher_ &&
-         leader_.is_known() && own_leader().id != leader_.id;
-}
-
-/// Returns true if this node's masters have named another leader since the group's publisher did.
-bool LeaderChoice::is_contradicted(const Group& group) const {
-  return group.publisher != nullptr && group.leader.is_known() && own_leader().is_known() &&
-         group.leader.id != own_leader().id && check_.checked_at() >= group.publisher->named_at;
-}
-
-LeaderChoice::Change LeaderChoice::publish(const MesosLeader& observed) {
-  const MesosLeader leader = sanitized(observed);
-  if (leader.id == leader_.id) return Change::none;
-  // The previous leader may be outdated, and nodes that know its successor would reject it.
-  if (!leader.is_known()) return switch_to(leader, Change::none);
-  const bool leaves_publisher = has_publisher_ && leader_.is_known();
-  const Change change = switch_to(leader, leaves_publisher ? Change::moved : Change::none);
-  confirmed_ = true;
-  return change;
-}
-
-LeaderChoice::Change LeaderChoice::switch_to(const MesosLeader& leader, Change change) {
-  leader_ = leader;
-  has_publisher_ = false;
-  disputed_since_.reset();
-  if (change != Change::none) confirmed_ = false;
-  if (change == Change::moved) {
-    for (auto& [id, peer] : peers_) peer.relation = Relation::stranger;
-  }
-  return change;
 }
 
 }  // namespace muster::cluster

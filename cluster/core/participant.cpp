@@ -49,7 +49,7 @@ Steps Participant::decide(std::span<const Member> members, bool reach, TimePoint
   if (standing_.update(peers, {cluster_.leading(), reach, cluster_.is_verified()}, now)) {
     yield(now, steps);
   }
-  if (!choice_.is_waiting()) take_role(elect(std::move(peers), now), now, steps);
+  if (choice_.state() != LeaderState::waiting) take_role(elect(std::move(peers), now), now, steps);
   // An outdated publisher needs a snapshot to start its provisional replica.
   const bool became_outdated =
       before != standing_.state() && standing_.state() == ReplicaState::outdated;

@@ -508,7 +508,7 @@ void GossipModule::check_health(HealthReport& report) {
              .failed_handshakes = stats.failed_handshakes};
   const cluster::LeaderChoice& choice = participant_->choice();
   health_.leader = choice.leader().is_known() ? choice.leader() : choice.own_leader();
-  for (const auto& [node, leader] : choice.conflicts()) health_.other_leaders.emplace(node, leader);
+  health_.other_leaders = choice.conflicts();
   check_gossip(health_, report);
 }
 

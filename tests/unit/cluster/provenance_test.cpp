@@ -126,7 +126,7 @@ TEST_CASE("a node with masters never follows the publisher of another leader") {
   CHECK(node.choice.conflicts().empty());
   node.run(LeaderChoice::kConflictDelay);
   REQUIRE(node.choice.conflicts().size() == 1);
-  CHECK(node.choice.conflicts().front().leader == kProduction);
+  CHECK(node.choice.conflicts().begin()->second == kProduction);
   node.members.front().status = MemberStatus::left;
   node.run(100ms);
   CHECK(node.choice.conflicts().empty());
@@ -159,7 +159,7 @@ TEST_CASE("a node trusts a publisher while its masters are unreachable, and no l
   node.run(1s);
   CHECK(node.choice.leader() == kProduction);
   node.masters = kStaging;
-  CHECK(node.run(10s) == LeaderChoice::Change::moved);
+  CHECK(node.run(2 * LeaderChoice::kConflictDelay) == LeaderChoice::Change::moved);
   CHECK(node.choice.leader() == kStaging);
 }
 
@@ -175,6 +175,19 @@ TEST_CASE("a node without masters follows its seeds, also through an outage of t
   ++node.members.back().epoch;
   CHECK(node.run(100ms) == LeaderChoice::Change::rejoined);
   CHECK(node.choice.leader() == kSuccessor);
+}
+
+TEST_CASE("a node without masters keeps its publisher if a seed moves to another cluster") {
+  Follower node{{.seeds = {{ip("10.0.0.1"), port(61420)}, {ip("10.0.0.2"), port(61420)}}}};
+  node.members = {publisher("10.0.0.1", kProduction), follower("10.0.0.2", kProduction)};
+  node.run(1s);
+  node.members.back() = publisher("10.0.0.2", kStaging);
+  ++node.members.back().epoch;
+  node.run(1min);
+  CHECK(node.choice.conflicts().size() == 1);
+  node.members.front() = follower("10.0.0.1", kProduction);  // an outage of Mesos
+  node.run(10min);
+  CHECK(node.choice.leader() == kProduction);
 }
 
 TEST_CASE("a node without masters and seeds waits for its own observers, but not forever") {
@@ -198,17 +211,17 @@ TEST_CASE("a publisher that cannot identify its master stops naming the previous
 }
 
 TEST_CASE("a node that missed a failover rejoins its peers while no master responds") {
-  Follower node{{}};
+  Follower node{{.has_masters = true}, kProduction};
   node.members = {publisher("10.0.0.1", kProduction), follower("10.0.0.3", kProduction)};
   node.run(1s);
+  node.masters = {};
   Member self = follower("10.0.0.2", kProduction);
   self.id = NodeId{"self"};
   node.members = {follower("10.0.0.1", kSuccessor), follower("10.0.0.3", kProduction), self};
-  node.run(1s);
-  CHECK(node.choice.leader() == kProduction);  // most replicas name it
-  node.members[1] = follower("10.0.0.3", kSuccessor);
-  CHECK(node.run(100ms) == LeaderChoice::Change::rejoined);
+  node.run(100ms);
   CHECK(node.choice.leader() == kSuccessor);
+  node.run(1min);
+  CHECK(node.choice.leader() == kSuccessor);  // the member that lags does not pull it back
 }
 
 TEST_CASE("a node that may not observe does not wait for an election of its own") {
