@@ -468,7 +468,10 @@ ClusterDelta Cluster::finish(ClusterDelta delta) {
 bool Cluster::is_unverified(const TaskKey& key, const TaskRow& row) const {
   if (row.from_disk || (speaker_ && speaker_->held_tasks().holds(key))) return true;
   if ((!row.is_local() && !table_.is_confirmed(row)) || is_unreported(table_, row)) return true;
-  return leading() && (row.value->host_down() || editor_->held_tasks().holds(key));
+  if (!leading()) return false;
+  // A local report stays as it was when its agent vanished, if the daemon stopped too.
+  return row.value->host_down() || editor_->held_tasks().holds(key) ||
+         (row.is_local() && editor_->held_agents().holds(*row.agent));
 }
 
 void Cluster::watch_endpoints(const ClusterDelta& delta) {
@@ -478,6 +481,10 @@ void Cluster::watch_endpoints(const ClusterDelta& delta) {
                                               speaker_ ? &speaker_->held_tasks() : nullptr}) {
     begun += held != nullptr ? held->holds_begun() : 0;
     any = any || (held != nullptr && held->size() > 0);
+  }
+  if (leading() && !table_.speakers().empty()) {
+    begun += editor_->held_agents().holds_begun();
+    any = any || editor_->held_agents().size() > 0;
   }
   const auto goes_down = [](const Change<Task>& change) {
     return change.after && change.after->host_down && !(change.before && change.before->host_down);

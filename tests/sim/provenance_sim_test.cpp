@@ -36,12 +36,16 @@ constexpr std::size_t kLastNode = kProductionNodes - 1;
 /// The records of different agents arrive separately, and lost datagrams must be repaired.
 constexpr Duration kPropagation{1'000};
 constexpr Duration kRecoveryTime{20'000};
+/// A starting node serves the last local report of a vanished agent until it drops the saved agent.
+constexpr Duration kSavedAgentTime{5'000};
 constexpr std::array kApps{"web", "api", "db"};
 
 /// Checks the invariants for one run of one daemon.
 class Auditor {
  public:
-  Auditor(const FaultyMesos& mesos, const cluster::Table& restored) : mesos_{&mesos} {
+  /// Invariant 2 applies from `routes_from` on.
+  Auditor(const FaultyMesos& mesos, const cluster::Table& restored, TimePoint routes_from)
+      : mesos_{&mesos}, routes_from_{routes_from} {
     for (const auto& [key, task] : restored.tasks()) served_.insert(key);
     saved_ = served_;
   }
@@ -69,7 +73,7 @@ class Auditor {
   std::string check(TimePoint now) {
     if (is_exact()) current_at_ = now;
     const std::string misrouted = served_ == mesos_->running() ? "" : find_misrouted();
-    if (misrouted.empty()) routed_well_at_ = now;
+    if (misrouted.empty() || now < routes_from_) routed_well_at_ = now;
     return now - routed_well_at_ > kPropagation ? misrouted : "";
   }
 
@@ -110,6 +114,7 @@ class Auditor {
   }
 
   const FaultyMesos* mesos_;
+  TimePoint routes_from_;
   std::set<TaskKey> served_;
   std::set<TaskKey> saved_;
   std::set<TaskKey> removed_;
@@ -117,19 +122,39 @@ class Auditor {
   TimePoint routed_well_at_ = TimePoint::max();
 };
 
+enum class Fault : std::uint8_t {
+  old_disk,
+  restart_all,
+  partition,
+  frozen_leader,
+  replaced_agents,
+  shrinking,
+  backup,
+  moved_node,
+};
+constexpr std::size_t kFaults = 8;
+
+struct Setup {
+  bool mixed_versions = false;
+  bool plain_nodes = false;   // nodes 2, 3, 4 and 6 are no observers, and only 2 has masters
+  bool local_agents = false;  // nodes 0 and 1 have `source = "agent"`
+};
+
 class Trial {
  public:
-  explicit Trial(std::uint64_t seed)
+  Trial(std::uint64_t seed, const Setup& setup)
       : rng_{seed},
-        mixed_{seed % 4 == 3},
-        has_plain_nodes_{!mixed_ && rng_.chance(60)},
-        whole_{kNodes, seed, seed % 4 == 2 ? local_agents() : nullptr, hosts()} {
+        mixed_{setup.mixed_versions},
+        has_plain_nodes_{setup.plain_nodes},
+        whole_{kNodes, seed, setup.local_agents ? local_agents() : nullptr, hosts()} {
     whole_.net.check_false_deaths = false;
     whole_.reach_of = [this](std::size_t i) {
       return without_master_.contains(i) ? nullptr : &mesos_of(i);
     };
     whole_.on_start = [this](std::size_t i) {
-      auditors_.insert_or_assign(i, Auditor{mesos_of(i), whole_.seats.at(i)->cluster.view()});
+      const TimePoint routes_from = now() + (whole_.agent_of ? kSavedAgentTime : 0s);
+      auditors_.insert_or_assign(
+          i, Auditor{mesos_of(i), whole_.seats.at(i)->cluster.view(), routes_from});
     };
     whole_.on_delta = [this](std::size_t i, const ClusterDelta& delta) {
       require(i, auditors_.at(i).check(delta, now()));
@@ -143,35 +168,16 @@ class Trial {
     recover();
   }
 
-  void inject_fault() {
+  void inject(Fault fault) {
     for (const auto& [i, seat] : whole_.seats) disks_[i].push_back(seat->cluster.save());
-    switch (rng_.below(8)) {
-      case 0:
-        restart_from_old_disk();
-        break;
-      case 1:
-        restart_all();
-        break;
-      case 2:
-        partition();
-        break;
-      case 3:
-        freeze_leader();
-        break;
-      case 4:
-        replace_agents();
-        break;
-      case 5:
-        shrink();
-        break;
-      case 6:
-        restore_backup();
-        break;
-      default:
-        move_node();
-    }
+    constexpr std::array<void (Trial::*)(), kFaults> kInjectors{
+        &Trial::restart_from_old_disk, &Trial::restart_all,    &Trial::partition,
+        &Trial::freeze_leader,         &Trial::replace_agents, &Trial::shrink,
+        &Trial::restore_backup,        &Trial::move_node};
+    (this->*kInjectors.at(static_cast<std::size_t>(fault)))();
     recover();
   }
+  void inject_random_fault() { inject(static_cast<Fault>(rng_.below(kFaults))); }
 
  private:
   // ---- Faults ----
@@ -240,8 +246,7 @@ class Trial {
 
   /// All agents get IDs from a new master, while two nodes may be stopped or partitioned.
   void replace_agents() {
-    // The simulation has no host failures, which would end the tasks of an absent local reporter.
-    const std::set<std::size_t> away{whole_.agent_of ? 2 : pick_node(), kLastNode};
+    const std::set<std::size_t> away{pick_node(), kLastNode};
     const std::uint64_t absence = mixed_ ? 0 : rng_.below(3);
     log("replace all agents, absence " + std::to_string(absence));
     if (absence == 1)
@@ -258,9 +263,10 @@ class Trial {
   void shrink() {
     if (mixed_) return restart_all();  // an older node would relay the minority's state
     log("shrink");
-    // Nobody reports the tasks of a removed node that has `source = "agent"`.
-    const std::array<std::size_t, 3> removed{whole_.agent_of ? kLastNode : 1, 2, 3};
+    const std::array<std::size_t, 3> removed{1, 2, 3};
     for (const std::size_t node : removed) whole_.kill(node);
+    // The agent that node 1 reports is on the same host. Its successor has no daemon.
+    if (whole_.agent_of) production_.replace_agent(1, now());
     run(5s);
     maybe_fail_over();
     deploy();
@@ -395,7 +401,6 @@ class Trial {
     all.at(kOlderNode).is_older_release = mixed_;
     return all;
   }
-  /// Nodes 0 and 1 have `source = "agent"`.
   Whole::AgentOf local_agents() {
     return [this](std::size_t i) -> std::optional<Observation> {
       if (i > 1) return std::nullopt;
@@ -430,7 +435,7 @@ class Trial {
 
   Rng rng_;
   bool mixed_;
-  bool has_plain_nodes_;  // nodes 2, 3, 4 and 6 are no observers
+  bool has_plain_nodes_;
   FaultyMesos production_{"production", 100};
   FaultyMesos staging_{"staging", 200};
   Whole whole_;
@@ -449,8 +454,33 @@ TEST_SUITE_BEGIN("cluster and gossip");
 TEST_CASE("no fault misroutes traffic, and every node recovers by itself") {
   gossip::sim::for_seeds(12, 8, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
-    Trial trial{seed};
-    for (int i = 0; i < 4; ++i) trial.inject_fault();
+    const bool mixed = seed % 4 == 3;
+    Trial trial{seed,
+                {.mixed_versions = mixed,
+                 .plain_nodes = !mixed && seed % 5 < 3,
+                 .local_agents = seed % 4 == 2}};
+    for (int i = 0; i < 4; ++i) trial.inject_random_fault();
+  });
+}
+
+TEST_CASE("nodes with and without masters recover from each change of the Mesos cluster") {
+  Fault fault{};
+  SUBCASE("all agents are replaced") {
+    fault = Fault::replaced_agents;
+  }
+  SUBCASE("the cluster shrinks") {
+    fault = Fault::shrinking;
+  }
+  SUBCASE("the cluster is restored from a backup") {
+    fault = Fault::backup;
+  }
+  SUBCASE("an agent moves and keeps its ID") {
+    fault = Fault::moved_node;
+  }
+  gossip::sim::for_seeds(1, 2, [fault](std::uint64_t seed) {
+    MUSTER_SHOW_SEED(seed);
+    Trial trial{seed, {.plain_nodes = seed % 4 != 0, .local_agents = seed % 2 == 0}};
+    trial.inject(fault);
   });
 }
 
@@ -471,7 +501,7 @@ TEST_CASE("the rate of leader queries does not grow with the number of nodes") {
     mesos.fail_over();
     for (unsigned agent = 0; agent < FaultyMesos::kAgents; ++agent) mesos.reregister(agent);
     whole.run_for(30s);
-    CHECK(queries() - at_start <= 10);
+    CHECK(queries() - at_start <= 35);  // one per second until each node has confirmed the leader
     for (const auto& [i, seat] : whole.seats) {
       CHECK(seat->participant->choice().leader() == mesos.leader());
     }
