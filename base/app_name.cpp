@@ -3,26 +3,11 @@
 #include <algorithm>
 
 #include "base/app.hpp"
+#include "base/marathon_id.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
 
 namespace muster {
-namespace {
-
-/// Returns the part of a Marathon task ID after the UUID and its dot, such as `_app.2`.
-std::string_view after_uuid(const TaskId& task) noexcept {
-  const std::string_view prefix = task_prefix(task);
-  if (prefix.empty()) return {};
-  const std::string_view id = task.str();
-  const std::size_t dot = id.find('.', prefix.size() + 1);
-  return dot == std::string_view::npos ? std::string_view{} : id.substr(dot + 1);
-}
-
-bool is_decimal(std::string_view text) noexcept {
-  return !text.empty() && text.find_first_not_of("0123456789") == std::string_view::npos;
-}
-
-}  // namespace
 
 std::string marathon_task_name(std::string_view app_id) {
   std::string name;
@@ -36,14 +21,13 @@ std::string marathon_task_name(std::string_view app_id) {
 }
 
 bool is_pod_task(const TaskId& task) noexcept {
-  const std::string_view suffix = after_uuid(task);
-  return !suffix.empty() && !suffix.starts_with('_') && !is_decimal(suffix);
+  const auto parts = parse_marathon_id(task);
+  return parts && !parts->container.empty();
 }
 
 bool is_restarted_task(const TaskId& task) noexcept {
-  const std::string_view suffix = after_uuid(task);
-  const std::string_view incarnation = suffix.substr(suffix.rfind('.') + 1);
-  return is_decimal(incarnation) && incarnation != "1";
+  const auto parts = parse_marathon_id(task);
+  return parts && parts->counter.value_or(1) != 1;
 }
 
 AppName::AppName(std::string_view text)

@@ -1,8 +1,7 @@
 #include "base/marathon_id.hpp"
 
-#include <string>
+#include <array>
 
-#include "base/app.hpp"
 #include "base/text.hpp"
 
 namespace muster {
@@ -32,20 +31,61 @@ std::optional<std::int64_t> parse_uuid_time(std::string_view uuid) {
   return static_cast<std::int64_t>(time_ms);
 }
 
+bool is_uuid(std::string_view text) noexcept {
+  return text.size() == kUuidLength && text[8] == '-' && text[13] == '-' && text[18] == '-' &&
+         text[23] == '-';
+}
+
+/// A dot-separated part of an ID, and the text before its dot.
+struct IdSegment {
+  std::string_view before;
+  std::string_view text;
+};
+
+/// Returns an empty segment if `id` has no dot.
+IdSegment last_segment(std::string_view id) noexcept {
+  const std::size_t dot = id.rfind('.');
+  if (dot == std::string_view::npos) return {};
+  return {id.substr(0, dot), id.substr(dot + 1)};
+}
+
 }  // namespace
 
+std::optional<MarathonId> parse_marathon_id(const TaskId& id) noexcept {
+  // Only the path can contain dots, so the other parts are found from the end.
+  const IdSegment last = last_segment(id.str());
+  const IdSegment second = last_segment(last.before);
+  const auto counter = parse_number<std::uint64_t>(last.text);
+  const IdSegment third = counter ? last_segment(second.before) : IdSegment{};
+  const std::array<MarathonId, 3> marked_forms{{
+      {third.before, third.text, second.text, counter, second.before, true},
+      {second.before, second.text, last.text, std::nullopt, last.before, true},
+      {last.before, last.text, {}, std::nullopt, id.str(), true},
+  }};
+  std::optional<MarathonId> without_uuid;  // other schedulers have IDs such as `kafka.instance-1`
+  for (MarathonId form : marked_forms) {
+    if (!form.uuid.starts_with("instance-") && !form.uuid.starts_with("marathon-")) continue;
+    form.uuid.remove_prefix(form.uuid.find('-') + 1);
+    if (form.container.starts_with('_')) form.container = {};
+    if (is_uuid(form.uuid)) return form;
+    if (!without_uuid) without_uuid = form;
+  }
+  if (is_uuid(last.text)) return MarathonId{last.before, last.text, {}, std::nullopt, id.str()};
+  if (counter && is_uuid(second.text)) {
+    return MarathonId{second.before, second.text, {}, counter, last.before};
+  }
+  return without_uuid;
+}
+
 Incarnation incarnation_of(const TaskId& id) {
-  const std::string_view text = id.str();
-  const std::size_t dot = text.rfind('.');
-  if (dot == std::string_view::npos) return {text, 0};
-  const auto number = parse_number<std::uint64_t>(text.substr(dot + 1));
-  const std::string_view instance = text.substr(0, dot);
-  // Other schedulers number concurrent tasks in the same way: `worker.1`, `worker.2`.
-  if (!number || task_prefix(TaskId{std::string{instance}}).empty()) return {text, 0};
-  return {instance, *number};
+  const auto parts = parse_marathon_id(id);
+  if (!parts || !parts->counter) return {id.str(), 0};
+  return {last_segment(id.str()).before, *parts->counter};
 }
 
 std::optional<std::int64_t> uuid_time_ms(const TaskId& id) {
+  const auto parts = parse_marathon_id(id);
+  if (parts && is_uuid(parts->uuid)) return parse_uuid_time(parts->uuid);
   const std::string_view text = id.str();
   for (std::size_t dash = text.find('-', kUuidFirstDash); dash != std::string_view::npos;
        dash = text.find('-', dash + 1)) {

@@ -10,15 +10,8 @@
 namespace muster {
 namespace {
 
-constexpr std::size_t kUuidTextLength = 36;
 constexpr std::size_t kUuidVersionOffset = 14;
 constexpr std::string_view kDecimalDigits = "0123456789";
-
-/// `prefix` is the task_prefix() of `id`.
-bool has_instance_marker(const TaskId& id, std::string_view prefix) {
-  const std::string_view rest = std::string_view{id.str()}.substr(prefix.size());
-  return rest.starts_with(".instance-") || rest.starts_with(".marathon-");
-}
 
 std::string path_of_prefix(std::string_view prefix) {
   std::string path = '/' + std::string{prefix};
@@ -31,14 +24,6 @@ bool is_reversed_path(std::string_view name, std::string_view prefix) {
   return prefix.find('_') == std::string_view::npos
              ? name == prefix
              : name == marathon_task_name(path_of_prefix(prefix));
-}
-
-/// Returns `api` for `shop.instance-UUID.api.1`, and an empty string for the task of an app.
-std::string_view pod_container_of(const TaskId& id, std::string_view prefix) {
-  if (!is_pod_task(id)) return {};
-  const std::string_view text = id.str();
-  const std::string_view rest = text.substr(text.find('.', prefix.size() + 1) + 1);
-  return rest.substr(0, rest.find('.'));
 }
 
 bool ends_with_digit(std::string_view text) {
@@ -66,20 +51,20 @@ std::string inferred_app_id(std::string_view prefix, std::string_view name) {
 }  // namespace
 
 bool is_marathon_task(const TaskId& id, std::string_view name) {
-  const std::string_view prefix = task_prefix(id);
-  if (has_instance_marker(id, prefix)) return true;
+  const auto parts = parse_marathon_id(id);
+  if (!parts) return false;
   // Marathon uses time-based UUIDs (version 1); most other schedulers use random ones.
-  const std::size_t uuid = prefix.size() + 1;
-  return id.str().size() >= uuid + kUuidTextLength && id.str()[uuid + kUuidVersionOffset] == '1' &&
-         is_reversed_path(name, prefix);
+  return parts->has_marker ||
+         (parts->uuid[kUuidVersionOffset] == '1' && is_reversed_path(name, parts->path));
 }
 
 std::string app_id_of(const TaskId& id, std::string_view name, std::string_view discovery_name) {
-  const std::string_view prefix = task_prefix(id);
+  const auto parts = parse_marathon_id(id);
   const std::string_view dns_name = discovery_name.empty() ? name : discovery_name;
-  if (prefix.empty()) return '/' + std::string{dns_name};
-  if (has_instance_marker(id, prefix)) {
-    const std::string_view container = pod_container_of(id, prefix);
+  if (!parts || parts->path.empty()) return '/' + std::string{dns_name};
+  const std::string_view prefix = parts->path;
+  if (parts->has_marker) {
+    const std::string_view container = parts->container;
     return path_of_prefix(prefix) + (container.empty() ? "" : '/' + std::string{container});
   }
   if (dns_name == prefix || is_reversed_path(dns_name, prefix) ||

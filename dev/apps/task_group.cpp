@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/marathon_id.hpp"
+
 namespace muster::dev {
 
 namespace {
@@ -17,12 +19,11 @@ std::string with_container(const std::string& id, const std::string& container) 
 MesosExecutor pod_executor(const App& pod, const Placement& at, const std::string& first_id) {
   MesosTask whole = mesos_task(pod, at, "", "");
   // "shop.instance-UUID.api.1" has the executor "instance-shop.UUID".
-  const std::size_t mark = first_id.rfind(kInstanceMark);
-  const std::size_t uuid = mark + kInstanceMark.size();
+  const TaskId task{first_id};
+  const MarathonId parts = parse_marathon_id(task).value_or(MarathonId{});
   MesosContainer container = std::move(whole.container).value_or(MesosContainer{});
   container.in_pod = true;
-  return {.id = "instance-" + first_id.substr(0, mark) + '.' +
-                first_id.substr(uuid, first_id.find('.', uuid) - uuid),
+  return {.id = "instance-" + std::string{parts.path} + '.' + std::string{parts.uuid},
           .resources = pod.executor_resources,
           .ports = std::move(whole.ports),
           .labels = pod.labels,

@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "base/assert.hpp"
+#include "base/marathon_id.hpp"
 #include "dev/apps/label_order.hpp"
 #include "dev/cluster/network_plan.hpp"
 
@@ -95,11 +96,12 @@ MesosContainer mesos_container(const App& app, const Placement& at) {
 /// Returns the reservation of a resident app's instance. Volumes take the UUID of the instance.
 MesosReservation reservation(const App& app, const std::string& task_id) {
   MesosReservation out{.instance_id = task_id.substr(0, task_id.rfind("._app."))};
-  const std::size_t mark = out.instance_id.rfind(kInstanceMark);
-  if (mark == std::string::npos) return out;
+  const TaskId id{task_id};
+  const auto parts = parse_marathon_id(id);
+  if (!parts) return out;
   for (const PersistentVolume& volume : app.volumes) {
-    out.volumes.push_back({.id = out.instance_id.substr(0, mark) + '#' + volume.container_path +
-                                 '#' + out.instance_id.substr(mark + kInstanceMark.size()),
+    out.volumes.push_back({.id = std::string{parts->path} + '#' + volume.container_path + '#' +
+                                 std::string{parts->uuid},
                            .container_path = volume.container_path,
                            .size = volume.size});
   }

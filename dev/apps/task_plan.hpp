@@ -46,7 +46,6 @@ struct NodeLoad {
 unsigned choose_node(const std::vector<NodeLoad>& loads);
 
 /// Separates the app from the instance's UUID in a task ID.
-constexpr std::string_view kInstanceMark = ".instance-";
 
 /// Marathon's id of an instance's nth task: `product_web.instance-<uuid>._app.1`.
 std::string task_id(const std::string& app_id, const std::string& instance_uuid,

@@ -12,6 +12,7 @@
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/post.hpp>
 
+#include "base/app.hpp"
 #include "base/io/token.hpp"
 #include "dev/apps/task_group.hpp"
 
@@ -242,8 +243,7 @@ void Launcher::prepare(Slot& slot, const Instance& instance, Task made) {
   // As tasks see it: their node's /run is this folder.
   task.sandbox = "/run/muster-dev/tasks/" + task.id;
   // One file per instance and not per task: what a crashed one said last is in it.
-  slot.log = node.root + "/muster-dev/logs/" +
-             marathon_id.substr(0, marathon_id.find(".instance-")) + "." +
+  slot.log = node.root + "/muster-dev/logs/" + task_prefix(slot.app->id) + "." +
              std::to_string(slot.index);
   task.environment = task_environment(*slot.app, task.at, task.id, task.sandbox, context_.path);
   task.started = Clock::now();
