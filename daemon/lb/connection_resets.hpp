@@ -1,6 +1,9 @@
 #pragma once
 
+#include <deque>
+#include <memory>
 #include <set>
+#include <vector>
 
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/awaitable.hpp>
@@ -30,13 +33,22 @@ class ConnectionResets {
   boost::asio::awaitable<void> run();
 
  private:
+  void record_removal(const std::shared_ptr<const Task>& task);
+  void supersede_removed(const Task& successor);
+  void read_singles();
+  void restart_sweeps();
+  [[nodiscard]] bool has_targets() const { return !superseded_.empty() || !replaced_.empty(); }
   boost::asio::awaitable<void> sweep(bool delete_flows);
 
   boost::asio::thread_pool& pool_;
   const cluster::Table& view_;
   boost::asio::steady_timer timer_;
   std::set<TaskKey> superseded_;
-  unsigned sweeps_done_ = 0;  // since a task was last superseded
+  std::set<TaskKey> singles_;  // the tasks with MUSTER_SINGLE, up to a second ago
+  // A task leaves the view when its host is cut off, but the connections to it stay open.
+  std::deque<std::shared_ptr<const Task>> removed_;  // without a successor yet; the oldest first
+  std::vector<Task> replaced_;                       // with one, until the sweeps are done
+  unsigned sweeps_done_ = 0;                         // since a task was last superseded
   LogOnce log_once_;
 };
 

@@ -14,7 +14,7 @@ from testkit.haproxy import EDGE_CONFIG, haproxy
 from testkit.programs import background
 
 MASTER, INGRESS = "10.66.0.250:5050", "10.66.0.1"
-SERVICE_PORTS = {"db": 10001, "cache": 10002, "disk": 10003}
+SERVICE_PORTS = {"db": 10001, "cache": 10002, "disk": 10003, "queue": 10004}
 
 # Responds to each line with its task ID, for as long as the client keeps the connection open.
 SERVER = """
@@ -59,6 +59,7 @@ def cluster(module_directory):
     slow_restart = {"backoffSeconds": 3000, "maxLaunchDelaySeconds": 3000}  # a crashed task stays down during the test
     volume = {"type": "MESOS", "volumes": [{"containerPath": "data", "mode": "RW", "persistent": {"size": 10}}]}
     apps = [database("db", server_path, labels={"MUSTER_SINGLE": "true"}, **slow_restart),
+            database("queue", server_path, labels={"MUSTER_SINGLE": "true"}, **slow_restart),
             database("cache", server_path, **slow_restart),
             database("disk", server_path, container=volume, unreachableStrategy="disabled", **slow_restart)]
     with Cluster([*apps, WEB_APP], config=EDGE_CONFIG) as cluster, haproxy(cluster):
@@ -118,13 +119,13 @@ def read_line(client):
 
 
 @contextlib.contextmanager
-def agent_unreachable(cluster, task):
+def agent_unreachable(cluster, task, via=1):
     """Mesos considers the task's agent unreachable while the block runs. The task keeps running."""
-    cluster.inject_faults(MASTER, {"fault": "agent", "act": "unreachable", "node": task["node"]})
+    cluster.inject_faults(MASTER, {"fault": "agent", "act": "unreachable", "node": task["node"]}, via=via)
     try:
         yield
     finally:
-        cluster.inject_faults(MASTER, {"fault": "agent", "act": "return", "node": task["node"]})
+        cluster.inject_faults(MASTER, {"fault": "agent", "act": "return", "node": task["node"]}, via=via)
 
 
 def wait_for_replacement(cluster, app, old, exclusion):
@@ -192,3 +193,24 @@ def test_replaced_instance_of_an_unlabeled_app_is_no_fallback(cluster):
     with agent_unreachable(cluster, old):
         wait_for_replacement(cluster, "cache", old, "replaced")
         assert_no_fallback_after_a_crash(cluster, "cache", old)
+
+
+def test_connections_to_a_disconnected_host_are_reset_when_the_replacement_runs(cluster):
+    old = start_first_instance(cluster, "queue")
+    others = [node for node in cluster.nodes if node != old["node"]]
+    wait_until(lambda: all(query_vip(cluster, "queue", node) == old["id"] for node in others), "the VIP responds")
+    targets = {"host process": (others[0], vip("queue"), 5432), "container": (others[1], vip("queue"), 5432, "--container"),
+               "direct client": (others[1], *old["address"].split(":"))}
+    with contextlib.ExitStack() as stack:
+        clients = {name: stack.enter_context(connect(cluster, *target)) for name, target in targets.items()}
+        for name, client in clients.items():
+            assert read_line(client) == old["id"], name
+        stack.enter_context(cluster.disconnected(old["node"]))
+        wait_until(lambda: all(task["host_down"] for node in others for task in cluster.get(node, "/v1/tasks?app=queue"))
+                   and any(cluster.metric(node, "muster_mesos_subscribed") for node in others),
+                   "the other nodes notice that the host is down")
+        stack.enter_context(agent_unreachable(cluster, old, via=others[0]))
+        wait_until(lambda: all([task["id"] != old["id"] for task in cluster.get(node, "/v1/tasks?app=queue")] == [True] for node in others),
+                   "the other nodes have only the replacement")
+        for name, client in clients.items():
+            assert read_line(client), f"the connection of the {name} was not reset"

@@ -220,9 +220,9 @@ class Cluster:
 
     # Faults
 
-    def inject_faults(self, address: str, *steps: object) -> None:
-        """Sets the faults of the emulated master or agent at HOST:PORT; dev/README.md lists the steps."""
-        response = self.output(1, "curl", "-s", "-m", "10", "-d", json.dumps(steps), f"http://{address}/dev/faults")
+    def inject_faults(self, address: str, *steps: object, via: int = 1) -> None:
+        """Sets the faults of the emulated master or agent at HOST:PORT; dev/README.md lists the steps. Node `via` sends them."""
+        response = self.output(via, "curl", "-s", "-m", "10", "-d", json.dumps(steps), f"http://{address}/dev/faults")
         assert response == "done", f"{address} rejected the faults {steps}: {response}"
 
     @contextlib.contextmanager
