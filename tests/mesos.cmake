@@ -3,6 +3,8 @@ muster_test(mesos_core_test LABEL unit
     unit/mesos/snapshot_test.cpp unit/mesos/text_test.cpp unit/mesos/undeclared_ports_test.cpp unit/mesos/vip_label_test.cpp unit/mesos/zookeeper_test.cpp
     unit/mesos/label_hints_test.cpp unit/mesos/leader_monitor_test.cpp unit/mesos/single_label_test.cpp unit/mesos/task_identity_test.cpp
   DEPENDS muster::mesos::core)
+muster_test(mesos_pods_test LABEL unit SOURCES unit/mesos/marathon_id_test.cpp unit/mesos/pod_labels_test.cpp
+  DEPENDS muster::mesos::core muster_histories)
 muster_test(mesos_io_test LABEL unit THREADS
   SOURCES unit/mesos/agent_poller_test.cpp unit/mesos/connect_test.cpp unit/mesos/observer_poll_test.cpp unit/mesos/observer_test.cpp
     unit/mesos/observer_tls_test.cpp unit/mesos/patience_test.cpp unit/mesos/resolver_test.cpp

@@ -16,16 +16,19 @@ bool has_text(std::string_view json) {
 /// `executors` and `completed_executors` of one framework. Of what is completed, the state that
 /// a task was left in says nothing (it may still read TASK_RUNNING).
 void read_executors(JsonScan& scan, SnapshotBuilder& builder, bool completed) {
+  const auto read_tasks = [&](std::string_view key) {
+    if (key == "tasks" && !completed) {
+      scan.array([&] { builder.add_task(scan.skip()); });
+    } else if (key == "tasks" || key == "completed_tasks") {
+      scan.array([&] { builder.add_ended_task(scan.skip()); });
+    }
+    // Queued tasks have no container yet.
+  };
   scan.array([&] {
+    if (!completed) return builder.read_executor(scan, read_tasks);
+    // A restarted pod reuses the ID of its executor, so these labels may be outdated.
     builder.see_work();
-    scan.object([&](std::string_view key) {
-      if (key == "tasks" && !completed) {
-        scan.array([&] { builder.add_task(scan.skip()); });
-      } else if (key == "tasks" || key == "completed_tasks") {
-        scan.array([&] { builder.add_ended_task(scan.skip()); });
-      }
-      // Queued tasks have no container yet.
-    });
+    scan.object(read_tasks);
   });
 }
 
@@ -71,6 +74,8 @@ bool read_parts(JsonScan& scan, SnapshotBuilder& builder) {
           scan.array([&] { builder.add_ended_task(scan.skip()); });
         }
       });
+    } else if (part == "get_executors") {
+      read_get_executors(scan, builder);
     } else if (part == "get_frameworks") {
       scan.object([&](std::string_view key) {
         if (key == "frameworks") scan.array([&] { builder.add_framework(scan.skip()); });

@@ -103,6 +103,11 @@ std::optional<std::pair<TaskKey, TaskState>> ElementParser::completed(std::strin
   return std::pair{std::move(*key), *state};
 }
 
+TaskInfo ElementParser::pod_labels(std::string_view executor, std::string_view json) {
+  const auto labels = json.empty() ? std::nullopt : impl_->parse(json);
+  return labels ? pod_labels_from_json(*labels, executor, impl_->problems) : TaskInfo{};
+}
+
 std::optional<TaskUpdated> ElementParser::task_updated(std::string_view json) {
   const auto object = impl_->parse_object(json, "event");
   if (!object) return std::nullopt;

@@ -29,6 +29,8 @@ class ElementParser {
   std::optional<TaskKey> task_key(std::string_view json);
   /// Of an entry among the completed: how it ended. Nothing, and no Problem, if it does not say.
   std::optional<std::pair<TaskKey, TaskState>> completed(std::string_view json);
+  /// The `labels` of a pod's executor. `json` is empty if it has none.
+  TaskInfo pod_labels(std::string_view executor, std::string_view json);
   /// The content of `task_updated`.
   std::optional<TaskUpdated> task_updated(std::string_view json);
   /// An entry of `slaves`, `agents` or `recovered_agents`.

@@ -33,6 +33,8 @@ Found* TaskMembers::field_for(std::string_view key) noexcept {
       if (is_key(key, "resources")) return &resources;
       if (is_key(key, "container")) return &container;
       return is_key(key, "discovery") ? &discovery : nullptr;
+    case 11:
+      return is_key(key, "executor_id") ? &executor_id : nullptr;
     case 12:
       if (is_key(key, "framework_id")) return &framework_id;
       return is_key(key, "health_check") ? &health_check : nullptr;

@@ -19,7 +19,7 @@ class TaskMembers {
  public:
   explicit TaskMembers(simdjson::dom::object task);
 
-  Found task_id, id, agent_id, slave_id, framework_id, state, name;
+  Found task_id, id, agent_id, slave_id, framework_id, executor_id, state, name;
   Found health_check, discovery, resources, container, statuses, labels;
 
  private:

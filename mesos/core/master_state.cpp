@@ -41,6 +41,29 @@ Observation MasterState::hear(Event& event, TimePoint now, Problems& problems) {
   return out;
 }
 
+void MasterState::begin_executor_request() {
+  for (auto& [key, requested] : tables_.awaiting_executor) requested = true;
+}
+
+Observation MasterState::apply_executors(const PodLabels& pods, TimePoint now, Problems& problems) {
+  Observation out;
+  out.recovering = recovering();
+  auto& awaiting = tables_.awaiting_executor;
+  for (auto next = awaiting.begin(); next != awaiting.end();) {
+    const auto entry = next++;
+    if (!entry->second) continue;
+    const TaskKey key = awaiting.extract(entry).key();
+    add_pod_labels(pods, key.task, tables_.tasks.at(key.framework), problems);
+    if (auto task = build(key, find(key)->unpack(), &problems)) {
+      tables_.waiting.erase(key);
+      out.tasks.push_back(std::move(*task));
+    } else {
+      wait_for_rest(key, now, problems);
+    }
+  }
+  return out;
+}
+
 Tables MasterState::clear() noexcept {
   task_count_ = 0;
   starting_ = blind_ = orphans_ = false;
@@ -144,6 +167,10 @@ void MasterState::apply(TaskAdded& event, TimePoint now, Observation& out, Probl
     event.info.agent = agent->second.id;  // one text for all of its tasks
   }
   *known = PackedTask{event.info};
+  if (!event.info.pod_executor.empty()) {
+    tables_.awaiting_executor.insert_or_assign(event.key, false);
+    return;
+  }
   std::optional<Task> after = build(event.key, event.info, &problems);
   if (!after) {
     wait_for_rest(event.key, now, problems);
@@ -259,11 +286,13 @@ std::optional<Task> MasterState::build(const TaskKey& key, const TaskInfo& info,
   const auto agent = tables_.agents.find(info.agent);
   const auto framework = tables_.frameworks.find(key.framework);
   if (agent == tables_.agents.end() || framework == tables_.frameworks.end()) return std::nullopt;
+  if (tables_.awaiting_executor.contains(key)) return std::nullopt;
   return make_task(key, info, agent->second, framework->second, problems);
 }
 
 void MasterState::forget(const TaskKey& key) {
   tables_.waiting.erase(key);
+  tables_.awaiting_executor.erase(key);
   const auto tasks = tables_.tasks.find(key.framework);
   if (tasks == tables_.tasks.end()) return;
   task_count_ -= tasks->second.erase(key.task);

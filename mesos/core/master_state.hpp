@@ -38,6 +38,14 @@ class MasterState {
   /// SUBSCRIBED event leaves the former tables in itself, as above.
   Observation hear(Event& event, TimePoint now, Problems& problems);
 
+  /// No event carries an executor. A pod's new container is therefore withheld until its pod's
+  /// labels are known, because they may restrict who reaches it.
+  bool needs_executors() const noexcept { return !tables_.awaiting_executor.empty(); }
+  /// Call this before sending GET_EXECUTORS. The response applies only to the tasks known by now.
+  void begin_executor_request();
+  /// Applies that response, and returns the tasks that waited for it.
+  Observation apply_executors(const PodLabels& pods, TimePoint now, Problems& problems);
+
   /// True when something stayed unknown for too long: the caller subscribes anew.
   bool needs_snapshot(TimePoint now) const noexcept;
 

@@ -63,12 +63,13 @@ void fields(Codec& codec, Is<ChosenPolicy> auto& policy) {
 /// Omits the agent, which PackedTask stores unpacked.
 template <class Codec>
 void fields(Codec& codec, Is<TaskInfo> auto& info) {
-  auto& [agent, name, discovery_name, state, has_health_check, healthy, network, ports, host_ports,
-         chosen_vips, chosen_policies, vips, policies, container_mappings, status_mappings,
-         addresses, edge_labels, single, first_status_running, first_status_ms] = info;
-  codec(name, discovery_name, state, has_health_check, healthy, network, ports, host_ports,
-        chosen_vips, chosen_policies, vips, policies, container_mappings, status_mappings,
-        addresses, edge_labels, single, first_status_running, first_status_ms);
+  auto& [agent, name, discovery_name, pod_executor, state, has_health_check, healthy, network,
+         ports, host_ports, chosen_vips, chosen_policies, vips, policies, container_mappings,
+         status_mappings, addresses, edge_labels, single, first_status_running, first_status_ms] =
+      info;
+  codec(name, discovery_name, pod_executor, state, has_health_check, healthy, network, ports,
+        host_ports, chosen_vips, chosen_policies, vips, policies, container_mappings,
+        status_mappings, addresses, edge_labels, single, first_status_running, first_status_ms);
 }
 template <class Codec>
 void fields(Codec& codec, Is<Endpoint> auto& endpoint) {

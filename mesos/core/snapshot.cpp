@@ -28,8 +28,7 @@ void read_framework(JsonScan& scan, SnapshotBuilder& builder) {
       scan.array([&] { builder.add_completed_task(scan.skip()); });
     } else if (key == "executors") {  // an agent has the tasks in here; a master's have none
       scan.array([&] {
-        builder.see_work();
-        scan.object([&](std::string_view of_executor) {
+        builder.read_executor(scan, [&](std::string_view of_executor) {
           if (of_executor == "tasks") tasks();
         });
       });
@@ -102,7 +101,30 @@ std::optional<ParseError> read_state(std::string_view json, SnapshotBuilder& bui
   return std::nullopt;
 }
 
+/// Parses a response of the operator API, whose content is the object `member`.
+Result<Snapshot, ParseError> parse_response(std::string_view json, std::string_view member,
+                                            void (*read)(JsonScan&, SnapshotBuilder&),
+                                            const KnownHosts& hosts) {
+  SnapshotBuilder builder;
+  JsonScan scan{json};
+  bool found = false;
+  const bool is_object = scan.object([&](std::string_view key) {
+    if (key != member) return;
+    found = scan.peek() == '{';
+    read(scan, builder);
+  });
+  if (!is_object || !scan.finish()) return ParseError::not_json;
+  if (!found) return ParseError::unexpected_shape;
+  return std::move(builder).finish(hosts);
+}
+
 }  // namespace
+
+void read_get_executors(JsonScan& scan, SnapshotBuilder& builder) {
+  scan.object([&](std::string_view key) {
+    if (key == "executors") scan.array([&] { builder.read_executor(scan); });
+  });
+}
 
 void read_get_state(JsonScan& scan, SnapshotBuilder& builder) {
   const auto tasks = [&] { scan.array([&] { builder.add_task(scan.skip()); }); };
@@ -117,9 +139,7 @@ void read_get_state(JsonScan& scan, SnapshotBuilder& builder) {
         }
       });
     } else if (part == "get_executors") {
-      scan.object([&](std::string_view key) {
-        if (key == "executors") scan.array([&] { builder.see_work(); });
-      });
+      read_get_executors(scan, builder);
     } else if (part == "get_frameworks") {
       scan.object([&](std::string_view key) {
         if (key == "frameworks" || key == "recovered_frameworks") frameworks();
@@ -152,17 +172,11 @@ Result<Snapshot, ParseError> consume_state(std::string json, const KnownHosts& h
 }
 
 Result<Snapshot, ParseError> parse_get_state(std::string_view json, const KnownHosts& hosts) {
-  SnapshotBuilder builder;
-  JsonScan scan{json};
-  bool found = false;
-  const bool is_object = scan.object([&](std::string_view key) {
-    if (key != "get_state") return;
-    found = scan.peek() == '{';
-    read_get_state(scan, builder);
-  });
-  if (!is_object || !scan.finish()) return ParseError::not_json;
-  if (!found) return ParseError::unexpected_shape;
-  return std::move(builder).finish(hosts);
+  return parse_response(json, "get_state", read_get_state, hosts);
+}
+
+Result<Snapshot, ParseError> parse_get_executors(std::string_view json) {
+  return parse_response(json, "get_executors", read_get_executors, {});
 }
 
 Result<std::vector<Agent>, ParseError> parse_get_agents(std::string_view json) {

@@ -15,6 +15,7 @@
 #include "base/run_both.hpp"
 #include "base/time.hpp"
 #include "mesos/core/packed_task.hpp"
+#include "mesos/core/pod_labels.hpp"
 
 namespace muster::mesos {
 
@@ -33,6 +34,9 @@ struct Tables {
   /// In `tasks`, but its agent or framework is not known. Since when, if an event brought it; what
   /// a snapshot leaves open a second one would leave open too.
   std::map<TaskKey, std::optional<TimePoint>> waiting;
+  /// Containers of pods that an event added, and whose pod's labels are not known yet. The value is
+  /// true once the executors have been requested.
+  std::map<TaskKey, bool> awaiting_executor;
 };
 
 /// A complete answer of a master, parsed and ready to be taken. Made by any thread, shared with
@@ -41,6 +45,7 @@ struct Snapshot {
   Tables tables;
   Observation observation;  // what MasterState::hear() will return
   Problems problems;
+  PodLabels pods;                           // of GET_EXECUTORS; other snapshots have applied them
   std::optional<double> heartbeat_seconds;  // of SUBSCRIBED
   /// Of /state: the master that answered is not the one that it says leads. Old masters answer
   /// all the same, with an empty cluster, where newer ones redirect.
@@ -67,6 +72,9 @@ Result<Snapshot, ParseError> consume_state(std::string json, const KnownHosts& h
 
 /// Parses the answer to the operator API's GET_STATE. The same guarantees.
 Result<Snapshot, ParseError> parse_get_state(std::string_view json, const KnownHosts& hosts = {});
+
+/// Parses the response to the operator API's GET_EXECUTORS into `pods` and `problems`.
+Result<Snapshot, ParseError> parse_get_executors(std::string_view json);
 
 /// Parses the answer to the operator API's GET_AGENTS: those that are registered, by id. Each is
 /// parsed by itself; who cannot be understood is left out.

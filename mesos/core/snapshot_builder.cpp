@@ -5,6 +5,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "base/app_name.hpp"
 #include "base/utf8.hpp"
 
 namespace muster::mesos {
@@ -121,6 +122,33 @@ void SnapshotBuilder::add_completed_task(std::string_view json) {
   gone_.insert_or_assign(std::move(task->first), GoneReason::terminal);
 }
 
+void SnapshotBuilder::read_executor(JsonScan& scan,
+                                    const std::function<void(std::string_view)>& on_other) {
+  see_work();
+  std::string_view id;
+  std::string_view labels;
+  const auto read_member = [&](std::string_view key) {
+    if (key == "executor_id" || key == "id") {
+      id = scan.skip();
+    } else if (key == "labels") {
+      labels = scan.skip();
+    } else if (on_other) {
+      on_other(key);
+    }
+  };
+  scan.object([&](std::string_view key) {
+    if (key != "executor_info") return read_member(key);
+    scan.object(read_member);
+  });
+  // A pod's executor is `instance-PATH.UUID`. That of an app has the ID and the labels of its task.
+  constexpr auto kAbsent = std::string_view::npos;
+  if (id.find("instance-") == kAbsent || id.find("._app") != kAbsent) return;
+  const auto executor = elements_.id(id);
+  if (executor && fits(snapshot_.pods.size(), kMaxTasks, "pods")) {
+    snapshot_.pods.insert_or_assign(*executor, elements_.pod_labels(*executor, labels));
+  }
+}
+
 void SnapshotBuilder::add_agent(std::string_view json) {
   if (!fits(snapshot_.tables.agents.size(), kMaxAgents, "agents")) return;
   if (!in_use_) {
@@ -204,6 +232,11 @@ Snapshot SnapshotBuilder::finish(const KnownHosts& hosts) && {
   }
   for (const FrameworkId& id : frameworks_gone_) {
     if (!snapshot_.tables.frameworks.contains(id)) out.frameworks_gone.push_back(id);
+  }
+  for (auto& [framework, tasks] : snapshot_.tables.tasks) {
+    for (const auto& [id, task] : tasks) {
+      if (is_pod_task(id)) add_pod_labels(snapshot_.pods, id, tasks, snapshot_.problems);
+    }
   }
   join_tasks();
   return std::move(snapshot_);

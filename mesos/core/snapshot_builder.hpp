@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -38,6 +39,9 @@ class SnapshotBuilder {
   /// One that a master lists as completed. Some of those read LOST, or even RUNNING, and say
   /// nothing; the others tell an end that nobody may have heard of.
   void add_completed_task(std::string_view json);
+  /// Reads the executor that `scan` stands at, in any API's format, and calls `on_other` for the
+  /// members that are not about its ID or labels.
+  void read_executor(JsonScan& scan, const std::function<void(std::string_view)>& on_other = {});
   void add_agent(std::string_view json);
   void add_recovering(std::string_view json);
   void add_framework(std::string_view json);
@@ -105,6 +109,9 @@ bool any_resources(JsonScan& scan);
 
 /// Reads the `get_state` value that `scan` stands at.
 void read_get_state(JsonScan& scan, SnapshotBuilder& builder);
+
+/// Reads the `get_executors` value that `scan` stands at.
+void read_get_executors(JsonScan& scan, SnapshotBuilder& builder);
 
 /// The addresses of an agent whose pid and hostname are no literals, where they are known.
 void fill_from_hosts(Agent& agent, const KnownHosts& hosts);

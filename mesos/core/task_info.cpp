@@ -27,6 +27,20 @@ std::int64_t start_time_ms(const TaskId& id, const TaskInfo& info) {
   return created > kYear2010Ms && created < first_status ? created : first_status;
 }
 
+/// A pod's executor holds the host ports of all containers. DiscoveryInfo tells whose they are.
+std::vector<Port> declared_host_ports(const Task& task) {
+  std::vector<Port> ports;
+  for (const TaskPort& port : task.ports) {
+    for (const Endpoint& endpoint : port.endpoints) {
+      const bool is_on_agent = std::ranges::count(task.agent_addresses, endpoint.address) > 0;
+      if (port.discovery && is_on_agent && std::ranges::count(ports, endpoint.port) == 0) {
+        ports.push_back(endpoint.port);
+      }
+    }
+  }
+  return ports;
+}
+
 }  // namespace
 
 void add_groups(TaskInfo& task, Labels groups) {
@@ -82,8 +96,9 @@ Task make_task(const TaskKey& key, TaskInfo info, const Agent& agent, const Fram
     }
   }
   task.host_ports = std::move(info.host_ports);
+  if (task.host_ports.empty() && is_pod_task(key.task)) task.host_ports = declared_host_ports(task);
   task.edge_labels = std::move(info.edge_labels);
-  task.single = info.single;
+  task.single = info.single.value_or(false);
   return task;
 }
 

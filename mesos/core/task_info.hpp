@@ -99,6 +99,7 @@ struct TaskInfo {
   AgentId agent;
   std::string name;
   std::string discovery_name;
+  std::string pod_executor;  // the executor's ID; empty unless the task is a container of a pod
   TaskState state = TaskState::staging;
   bool has_health_check = false;
   std::optional<bool> healthy;  // of the newest status
@@ -113,7 +114,7 @@ struct TaskInfo {
   std::vector<PortMapping> status_mappings;     // of the newest RUNNING status; for pods
   std::vector<ContainerAddress> addresses;      // of the newest RUNNING status that has any
   Shared<Labels> edge_labels;
-  bool single = false;                // the label MUSTER_SINGLE
+  std::optional<bool> single;         // the label MUSTER_SINGLE
   bool first_status_running = false;  // the oldest known status is TASK_RUNNING
   std::uint64_t first_status_ms = 0;  // Unix time of that status; 0 if unknown
 };

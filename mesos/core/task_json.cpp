@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "base/app_name.hpp"
 #include "base/policy_labels.hpp"
 #include "base/task_label.hpp"
 #include "base/text.hpp"
@@ -413,6 +414,12 @@ StatusInfo status_from_json(dom::object status, std::string_view task, Problems&
   return TaskReader{task, {}, problems}.read_status(status).second;
 }
 
+TaskInfo pod_labels_from_json(dom::element labels, std::string_view executor, Problems& problems) {
+  TaskInfo info;
+  TaskReader{executor, executor.substr(0, executor.rfind('.')), problems}.read_labels(labels, info);
+  return info;
+}
+
 std::optional<TaskKey> task_key_from_json(dom::object task) {
   auto id = id_member(task, "task_id");
   if (!id) id = id_member(task, "id");
@@ -449,7 +456,10 @@ std::optional<std::pair<TaskKey, TaskInfo>> task_from_json(dom::object task, Own
     if (members.statuses) reader.read_statuses(*members.statuses, info);
     if (members.labels) reader.read_labels(*members.labels, info);
   }
-  return std::pair{TaskKey{owners.framework(framework), TaskId{std::string{id}}}, std::move(info)};
+  TaskKey key{owners.framework(framework), TaskId{std::string{id}}};
+  const std::string_view executor = id_text(members.executor_id);
+  if (!executor.empty() && is_pod_task(key.task)) info.pod_executor = executor;
+  return std::pair{std::move(key), std::move(info)};
 }
 
 }  // namespace muster::mesos

@@ -44,6 +44,9 @@ std::optional<TaskState> state_member(simdjson::dom::object object, std::string_
 std::optional<TaskKey> task_key_from_json(simdjson::dom::object task);
 std::optional<std::pair<TaskKey, TaskInfo>> task_from_json(simdjson::dom::object task,
                                                            OwnerIds& owners, Problems& problems);
+/// Parses the `labels` of a pod's executor. Only the fields that labels set are filled in.
+TaskInfo pod_labels_from_json(simdjson::dom::element labels, std::string_view executor,
+                              Problems& problems);
 /// `task` is its id, for Problems.
 StatusInfo status_from_json(simdjson::dom::object status, std::string_view task,
                             Problems& problems);

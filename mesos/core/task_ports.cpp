@@ -3,6 +3,7 @@
 #include <set>
 #include <utility>
 
+#include "base/app_name.hpp"
 #include "base/external_vip.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
@@ -295,7 +296,8 @@ class PortJoiner {
       }
     }
     const bool same = std::ranges::is_permutation(declared, info_.host_ports);
-    if (same) return declared;
+    // A pod's ports are resources of its executor.
+    if (same || (info_.host_ports.empty() && is_pod_task(TaskId{task_id_}))) return declared;
     const auto by_index = std::ranges::find_if(
         info_.chosen_vips, [](const ChosenVip& vip) { return vip.port.name.empty(); });
     if (by_index != info_.chosen_vips.end() && info_.host_ports.size() > 1) {

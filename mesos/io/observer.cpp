@@ -40,7 +40,8 @@ constexpr std::size_t kEventsPerSlice = 16;
 constexpr int kMissedHeartbeats = 5;  // as master.proto advises
 constexpr double kMaxHeartbeatSeconds = 300;
 constexpr Duration kForcedResubscribe{5 * 60'000};  // at most one in that time
-constexpr unsigned kPollSlowdown = 4;  // of the time, a master spends at most a fifth on us
+constexpr unsigned kPollSlowdown = 4;       // of the time, a master spends at most a fifth on us
+constexpr Duration kMinExecutorPause{200};  // a burst of new pods shares one request
 
 /// What a worker makes of one /state.
 struct Polled {
@@ -467,8 +468,8 @@ asio::awaitable<Ending> Observer::Impl::stream(Opened opened) {
   heartbeat_seconds_ = kDefaultHeartbeatSeconds;
   const auto peer = opened.session.peer();
   targets_.leads(opened.target);
-  auto taking =
-      either(take_records(opened.target.url, peer, queue, ending), until_agents_go(opened.target));
+  auto querying = either(until_agents_go(opened.target), fetch_executors(opened.target, ending));
+  auto taking = either(take_records(opened.target.url, peer, queue, ending), std::move(querying));
   co_await either(read_records(opened.session, queue), std::move(taking));
   if (!ending.error.empty()) ending.error = sentence(opened.target.url, ending.error);
   co_return ending;
@@ -581,6 +582,7 @@ asio::awaitable<bool> Observer::Impl::take_record(std::string record, std::optio
   Observation observation = state_.hear(*event, now, problems);
   metrics_.count(problems);
   label_errors_.add(problems);
+  if (state_.needs_executors()) executors_needed_.cancel();
   if (std::any_of(observation.frameworks.begin(), observation.frameworks.end(), lacks_address)) {
     names_are_new_ = true;
     resolve_now_.cancel();
@@ -765,23 +767,62 @@ asio::awaitable<void> Observer::Impl::until_agents_go(Target target) {
   }
 }
 
-/// By id.
-asio::awaitable<Listed> Observer::Impl::list_agents(Target target) {
+/// Sends an operator API call beside the stream. Returns an error message, or an empty string.
+asio::awaitable<std::string> Observer::Impl::call(Target target, std::string type,
+                                                  std::string& body) {
   HttpRequest request;
   request.post = true;
   request.target = "/api/v1";
-  request.body = R"({"type":"GET_AGENTS"})";
+  request.body = R"({"type":")" + type + R"("})";
   request.aside = true;
   auto opened = co_await client_.send(std::move(target), std::move(request));
   if (!opened) co_return opened.error();
-  const MasterUrl url = opened->target.url;
-  if (opened->head.status != 200) {
-    std::string error = co_await client_.describe_failure(std::move(*opened));
-    co_return error;
-  }
-  std::string body;
+  if (opened->head.status != 200) co_return co_await client_.describe_failure(std::move(*opened));
   const std::string broken = co_await client_.read_body(*opened, body);
-  if (!broken.empty()) co_return sentence(url, broken);
+  co_return broken.empty() ? broken : sentence(opened->target.url, broken);
+}
+
+/// Reads the labels of the pods that events add. Ends if that fails, because the snapshot of a new
+/// subscription has them, too.
+asio::awaitable<void> Observer::Impl::fetch_executors(Target target, Ending& ending) {
+  using Parsed = Result<Snapshot, ParseError>;
+  for (;;) {
+    // Until the snapshot arrives, the state is that of the previous subscription.
+    while (!ending.learnt || !state_.needs_executors()) {
+      co_await executors_needed_.async_wait(kToken);
+    }
+    state_.begin_executor_request();
+    const TimePoint begun = Clock::now();
+    std::string body;
+    auto calling = call(target, "GET_EXECUTORS", body);
+    const std::string error = co_await std::move(calling);
+    auto parse = [text = std::move(body)] { return parse_get_executors(text); };
+    auto parsing = on_worker<Parsed>(workers_, std::move(parse));
+    Parsed executors = co_await std::move(parsing);
+    co_await leave_if_cancelled();
+    if (leaving()) co_return;
+    if (!error.empty() || !executors) {
+      ending.error = "resubscribing to read the labels of a pod, because GET_EXECUTORS failed: " +
+                     (error.empty() ? std::string{to_string(executors.error())} : error);
+      co_return;
+    }
+    Problems& problems = executors->problems;
+    Observation observation = state_.apply_executors(executors->pods, Clock::now(), problems);
+    metrics_.count(problems);
+    label_errors_.add(problems);
+    if (!is_empty(observation)) hand_on(std::move(observation));
+    const auto taken = std::chrono::duration_cast<Duration>(Clock::now() - begun);
+    co_await sleep_for(std::max(kMinExecutorPause, taken * kPollSlowdown));
+  }
+}
+
+/// By id.
+asio::awaitable<Listed> Observer::Impl::list_agents(Target target) {
+  const MasterUrl url = target.url;
+  std::string body;
+  auto calling = call(std::move(target), "GET_AGENTS", body);
+  const std::string error = co_await std::move(calling);
+  if (!error.empty()) co_return error;
   using Parsed = Result<std::vector<Agent>, ParseError>;
   auto parse = [text = std::move(body)] { return parse_get_agents(text); };
   auto parsing = on_worker<Parsed>(workers_, std::move(parse));

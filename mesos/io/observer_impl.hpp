@@ -115,6 +115,8 @@ class Observer::Impl {
   asio::awaitable<void> until_named();
   asio::awaitable<Result<std::vector<Agent>, std::string>> list_agents(Target target);
   asio::awaitable<void> until_agents_go(Target target);
+  asio::awaitable<void> fetch_executors(Target target, Ending& ending);
+  asio::awaitable<std::string> call(Target target, std::string type, std::string& body);
 
   void follow_zookeeper();
   void take_masters(std::vector<MasterInfo> masters);
@@ -147,6 +149,8 @@ class Observer::Impl {
   Resolver resolver_;
   asio::steady_timer resolve_now_;  // cancelled to wake resolve_names()
   asio::steady_timer change_;       // cancelled when active_ or restart_ has changed
+  /// Canceled to wake fetch_executors().
+  asio::steady_timer executors_needed_{control_, asio::steady_timer::time_point::max()};
   bool active_ = true;
   bool restart_ = false;
   int asking_ = 0;  // the number of queries outside the session, which also need ZooKeeper

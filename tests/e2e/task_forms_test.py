@@ -24,6 +24,11 @@ DEFINITIONS = [
     {"id": "/shop", "scaling": {"instances": 0}, "networks": [{"mode": "container/bridge"}],
      "containers": [container("api", 8080, {"containerPort": 8080, "hostPort": 0}),
                     container("admin", 8081, {"containerPort": 8081, "hostPort": 0})]},
+    {"id": "/site", "scaling": {"instances": 0}, "networks": [{"mode": "host"}],
+     "labels": {"vip_port0": "tcp://site:80", "HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "site.example.org"},
+     "containers": [{"name": "logs", "exec": {"command": {"shell": "exec sleep infinity"}}},
+                    {"name": "instance-web", "exec": {"command": {"shell": "exec muster-dev serve --http $ENDPOINT_HTTP --text site"}},
+                     "endpoints": [{"name": "http", "protocol": ["tcp"], "hostPort": 0}]}]},
     {"id": "/docker", "cmd": "exec muster-dev serve --http 80 --text docker", "networks": [{"mode": "container", "name": "dcos"}],
      "container": {"type": "DOCKER", "docker": {"image": "app"}, "portMappings": [{"containerPort": 80, "labels": {"VIP_0": "/docker:80"}}]}},
     {"id": "/plain", "cmd": "exec muster-dev serve --http $PORT0 --text plain", "musterDev": OTHER_SCHEDULER,
@@ -62,6 +67,15 @@ def test_each_container_of_a_pod_has_its_vip(cluster):
     # The labels arrive before the pod's port mappings, which must not cause a warning.
     for node in cluster.nodes:
         assert not cluster.metric(node, 'muster_mesos_problems_total{kind="vip_label"}')
+
+
+def test_labels_of_a_pod_apply_to_the_container_with_the_endpoint(cluster):
+    require_programs("haproxy")
+    cluster.dev("scale", "/site", 1)
+    wait_until(lambda: responds_everywhere(cluster, "site"))
+    assert cluster.backends(1, "site") == 1
+    with haproxy(cluster):
+        wait_until(lambda: "site" in cluster.output(2, "curl", "-s", "-m", "5", "-H", "Host: site.example.org", "http://10.66.0.1/"))
 
 
 def test_ingress_uses_the_port_in_a_tasks_resources(cluster):

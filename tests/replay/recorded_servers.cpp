@@ -94,6 +94,10 @@ dev::ApiResponse RecordedMaster::respond(const dev::ApiRequest& request) const {
     return {.status = 307, .headers = {{"Location", url_.substr(url_.find("//"))}}};
   }
   if (request.body.find("SUBSCRIBE") != std::string::npos) return {.stream = true};
+  if (request.body.find("GET_EXECUTORS") != std::string::npos) {
+    // The responses were not recorded, and no recorded pod has labels.
+    return dev::json_answer(R"({"type":"GET_EXECUTORS","get_executors":{}})");
+  }
   return unrecorded(request);
 }
 

@@ -127,6 +127,31 @@ TEST_CASE("the stream is asked for as Mesos wants it, and told event by event") 
   CHECK(status.tasks == 0);
 }
 
+TEST_CASE("a new pod is reported once its labels are known") {
+  Observed observed;
+  const std::string uuid = "5a5e072c-03cc-11f2-9901-e60131989980";
+  std::string task = task_v1("shop.instance-" + uuid + ".web.1", "TASK_RUNNING");
+  task.insert(1, R"("executor_id":{"value":"instance-shop.)" + uuid + "\"},");
+  const std::string executors =
+      R"("get_executors":{"executors":[{"executor_info":{"executor_id":{"value":"instance-shop.)" +
+      uuid + R"("},"labels":{"labels":[{"key":"MUSTER_SINGLE","value":"true"}]}}}]})";
+  auto& script = observed.master().script;
+  script = {streaming(first_record() + record(task_added(task)))};
+  SUBCASE("from GET_EXECUTORS") {
+    script.push_back({{answer("200 OK", "", '{' + executors + '}')}});
+  }
+  SUBCASE("from a new subscription, if that call fails") {
+    std::string state = get_state(task, kAgent, framework_v1("F0", "marathon"));
+    state.insert(1, executors + ',');
+    script.push_back({{answer("403 Forbidden", "", "")}});
+    script.push_back(streaming(record(subscribed(state))));
+  }
+  observed.start();
+  REQUIRE(observed.until([&] { return observed.seen.size() == 2; }));
+  CHECK(observed.master().requests.at(1).ends_with(R"({"type":"GET_EXECUTORS"})"));
+  CHECK(observed.seen[1].tasks.at(0).single);
+}
+
 TEST_CASE("other nodes are told where a master on this machine is, not that it is on loopback") {
   Observed observed;
   observed.options.masters = {*MasterUrl::parse(observed.master().url()),

@@ -114,6 +114,9 @@ struct Replay {
     const auto seen = state.apply_event(json, {}, problems);
     REQUIRE(seen.has_value());
     consumer.take(*seen);
+    Problems missing_executors;  // the streams were recorded without them
+    state.begin_executor_request();
+    consumer.take(state.apply_executors({}, {}, missing_executors));
   }
 };
 
