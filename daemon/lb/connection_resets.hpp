@@ -45,7 +45,7 @@ class ConnectionResets {
   boost::asio::steady_timer timer_;
   std::set<TaskKey> superseded_;
   std::set<TaskKey> singles_;  // the tasks with MUSTER_SINGLE, up to a second ago
-  // A task leaves the view when its host is cut off, but the connections to it stay open.
+  // A task leaves the view when its host is unreachable, but the connections to it stay open.
   std::deque<std::shared_ptr<const Task>> removed_;  // without a successor yet; the oldest first
   std::vector<Task> replaced_;                       // with one, until the sweeps are done
   unsigned sweeps_done_ = 0;                         // since a task was last superseded

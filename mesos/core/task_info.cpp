@@ -27,7 +27,7 @@ std::int64_t start_time_ms(const TaskId& id, const TaskInfo& info) {
   return created > kYear2010Ms && created < first_status ? created : first_status;
 }
 
-/// A pod's executor holds the host ports of all containers. DiscoveryInfo tells whose they are.
+/// A pod's executor holds the host ports of all containers. DiscoveryInfo lists those of each.
 std::vector<Port> declared_host_ports(const Task& task) {
   std::vector<Port> ports;
   for (const TaskPort& port : task.ports) {

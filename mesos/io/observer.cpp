@@ -767,7 +767,7 @@ asio::awaitable<void> Observer::Impl::until_agents_go(Target target) {
   }
 }
 
-/// Sends an operator API call beside the stream. Returns an error message, or an empty string.
+/// Sends an operator API call on a new connection. Returns an error message, or an empty string.
 asio::awaitable<std::string> Observer::Impl::call(Target target, std::string type,
                                                   std::string& body) {
   HttpRequest request;

@@ -8,6 +8,7 @@ daemon off; master_process off; pid nginx.pid; events {}
 http {
     log_format short '$status $sent_http_content_encoding $uri';
     access_log access.log short;
+    client_body_temp_path temp; proxy_temp_path temp; fastcgi_temp_path temp; uwsgi_temp_path temp; scgi_temp_path temp;
     server {
         listen 127.0.0.1:8090;
         location /service/marathon/ {
