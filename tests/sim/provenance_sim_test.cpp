@@ -246,7 +246,8 @@ class Trial {
 
   /// All agents get IDs from a new master, while two nodes may be stopped or partitioned.
   void replace_agents() {
-    const std::set<std::size_t> away{pick_node(), kLastNode};
+    const bool without_masters = has_plain_nodes_ && rng_.chance(50);
+    const std::set<std::size_t> away{without_masters ? 3 : pick_node(), kLastNode};
     const std::uint64_t absence = mixed_ ? 0 : rng_.below(3);
     log("replace all agents, absence " + std::to_string(absence));
     if (absence == 1)
@@ -268,6 +269,12 @@ class Trial {
     // The agent that node 1 reports is on the same host. Its successor has no daemon.
     if (whole_.agent_of) production_.replace_agent(1, now());
     run(5s);
+    if (rng_.chance(50)) {
+      log("master outage");
+      without_master_ = {0, kLastNode};
+      run(5s);
+      without_master_.clear();
+    }
     maybe_fail_over();
     deploy();
     recover();
@@ -320,7 +327,13 @@ class Trial {
     run(500ms);
   }
 
+  /// Hold-down keeps the former agents for a while, unless their tasks have ended first.
   void rebuild_mesos() {
+    if (rng_.chance(70)) {
+      log("drain all agents");
+      for (const char* app : kApps) production_.scale(app, 0, now());
+      run(2s);
+    }
     production_.fail_over();
     for (unsigned agent = 0; agent < FaultyMesos::kAgents; ++agent) production_.reregister(agent);
     for (unsigned agent = 0; agent < FaultyMesos::kAgents; ++agent) {
