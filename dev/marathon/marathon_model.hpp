@@ -118,6 +118,7 @@ struct Deployment {
   bool has_begun = false;
   bool starts_instances = false;  // otherwise, a scaling does not wait for health checks
   unsigned capacity = 0;          // the limit of old plus new instances in a restart
+  std::vector<std::string> tasks_to_kill = {};  // a scaling stops these first
 };
 
 /// The health check schedule of one app version.

@@ -69,6 +69,11 @@ void AppScheduler::scale() {
 
 bool AppScheduler::advance_scale(Deployment& deployment) {
   if (wanted_instances().size() < record_.app().instances) deployment.starts_instances = true;
+  for (Instance* instance : wanted_instances()) {
+    if (std::ranges::count(deployment.tasks_to_kill, instance->ref().task_id) > 0) {
+      lifecycle_.stop(*instance);
+    }
+  }
   scale();
   if (stopping_count() > 0) return false;
   return !deployment.starts_instances ||

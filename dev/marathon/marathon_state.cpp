@@ -143,6 +143,16 @@ ChangeResult Marathon::scale(const std::string& app_id, unsigned instances,
   return put(std::move(app), request);
 }
 
+ChangeResult Marathon::kill_and_scale(const std::string& app_id, std::vector<std::string> task_ids,
+                                      const ChangeRequest& request) {
+  AppRecord& record = apps_.at(app_id);
+  const unsigned instances = record.app().instances;
+  const unsigned killed = std::min(instances, static_cast<unsigned>(task_ids.size()));
+  ChangeResult change = scale(app_id, instances - killed, request);
+  if (change && record.deployment) record.deployment->tasks_to_kill = std::move(task_ids);
+  return change;
+}
+
 ChangeResult Marathon::restart(const std::string& app_id, const ChangeRequest& request) {
   AppRecord& record = apps_.at(app_id);
   AppVersion target = *record.target;

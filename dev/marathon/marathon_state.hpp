@@ -53,6 +53,9 @@ class Marathon {
   ChangeResult scale(const std::string& app_id, unsigned instances, const ChangeRequest& request);
   ChangeResult restart(const std::string& app_id, const ChangeRequest& request);
   ChangeResult remove(const std::string& app_id, const ChangeRequest& request);
+  /// Stops these tasks of an existing app, and reduces its instances by their number.
+  ChangeResult kill_and_scale(const std::string& app_id, std::vector<std::string> task_ids,
+                              const ChangeRequest& request);
   /// Cancels a deployment and deploys what it replaced. Returns nothing if the ID is unknown.
   std::optional<Change> roll_back(const std::string& deployment_id, WallTime now);
   /// Cancels a deployment and leaves the instances as they are. Returns false if the ID is unknown.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <map>
 #include <utility>
 
 #include <boost/json/parse.hpp>
@@ -103,6 +104,10 @@ class WriteRequest {
     if (method == "DELETE" && path_.starts_with(kDeployments)) {
       return cancel(path_.substr(kDeployments.size()));
     }
+    if (method == "POST" && path_ == "/v2/tasks/delete" &&
+        ascii_lower(query_value(request_.target, "scale")) == "true") {
+      return kill_and_scale();
+    }
     const std::string collection = is_pod_ ? "/v2/pods" : "/v2/apps";
     if (method == "POST" && path_ == collection) return put("");
     if (path_.starts_with(collection + "/")) {
@@ -173,6 +178,26 @@ class WriteRequest {
     const AppRecord& record = *marathon_.find_app(id);
     return change_response(change, status,
                            is_pod_ ? marathon_pod(record.app()) : marathon_created_app(record));
+  }
+
+  ApiResponse kill_and_scale() {
+    json::error_code error;
+    const json::value body = json::parse(request_.body, error);
+    const json::value* const ids = body.find_pointer("/ids", error);
+    if (ids == nullptr || !ids->is_array()) return invalid_response(400, "/ids", "expected a list");
+    std::map<std::string, std::vector<std::string>> tasks;  // by app
+    for (const auto& [app_id, record] : marathon_.apps()) {
+      for (const Instance& instance : record.instances) {
+        if (find(app_id) != nullptr && instance.is_wanted() && instance.task &&
+            std::ranges::count(ids->get_array(), json::value(instance.task->id)) > 0) {
+          tasks[app_id].push_back(instance.task->id);
+        }
+      }
+    }
+    if (tasks.size() != 1)
+      return unsupported_response(422, "killing the tasks of no or several apps");
+    const auto& [app_id, task_ids] = *tasks.begin();
+    return change_response(marathon_.kill_and_scale(app_id, task_ids, change_), 200);
   }
 
   ApiResponse restart(const std::string& id) {

@@ -115,6 +115,18 @@ TEST_CASE("boolean parameters ignore case") {
   CHECK(driver.marathon.find_app("/web")->app().labels.empty());
 }
 
+TEST_CASE("killing with scale=true stops the listed task and starts no replacement") {
+  MarathonDriver driver;
+  const TaskRef oldest = run_web(driver, R"("instances": 2)");
+  driver.run("/web");
+  driver.advance(1);
+  const std::string body = R"({"ids": [")" + oldest.task_id + R"("]})";
+  REQUIRE(driver.send("POST", "/v2/tasks/delete?scale=true", body).status == 200);
+  driver.advance(1);
+  CHECK(driver.kills() == Ids{oldest.task_id});
+  CHECK(driver.marathon.find_app("/web")->app().instances == 1);
+}
+
 TEST_CASE("unsupported requests say so and change nothing") {
   MarathonDriver driver;
   const TaskRef task = run_web(driver);
