@@ -92,7 +92,8 @@ class NameComparer {
         domain_{'.' + name_at(mesos_dns_zone, "/Domain")},
         server_name_{name_at(mesos_dns_zone, "/Mname")},
         muster_addresses_{table_of(muster_zone, "As")},
-        mesos_dns_addresses_{table_of(mesos_dns_zone, "As")} {}
+        mesos_dns_addresses_{table_of(mesos_dns_zone, "As")},
+        muster_services_{table_of(muster_zone, "SRVs")} {}
 
   api::Comparison run() {
     const std::string muster_domain = '.' + name_at(muster_zone_, "/Domain");
@@ -134,7 +135,11 @@ class NameComparer {
         schedulers_,
         "a record in Mesos-DNS that requires the scheduler's PID: set mesos.mode = \"poll\" to get "
         "it in muster",
-        result_.look);
+        result_.better);
+    summarize(container_ports_,
+              "an unusable SRV record in Mesos-DNS, which pairs the Mesos agent with a container "
+              "port",
+              result_.better);
     summarize(muster_only_, "a record only in muster", result_.better);
     return std::move(result_);
   }
@@ -172,6 +177,9 @@ class NameComparer {
                            return value.ends_with(kNoPort);
                          });
     if (no_port) return port_zero_.add(name);
+    if (type == "SRV" && without_container_ports(name, values).empty()) {
+      return container_ports_.add(name);
+    }
     if (has_long_label(name)) return long_labels_.add(name);
     if (name.starts_with("_framework._tcp.")) return schedulers_.add(name);
     result_.look.push_back(name + " (" + type + ") is " + abbreviate(values) +
@@ -187,11 +195,14 @@ class NameComparer {
           usable == in_muster) {
         return port_zero_.add(name);
       }
+      if (Values open = without_container_ports(name, usable); open != usable) {
+        if (task_names(open) == task_names(in_muster)) return container_ports_.add(name);
+      }
       if (resolve_targets(usable, mesos_dns_addresses_) ==
           resolve_targets(in_muster, muster_addresses_)) {
         return renamed_targets_.add(name);
       }
-      if (task_names(in_mesos_dns) == task_names(in_muster)) return other_task_address_.add(name);
+      if (task_names(usable) == task_names(in_muster)) return other_task_address_.add(name);
     } else if (name.ends_with(domain_)) {
       // The `.slave` name always has the Mesos agent's address.
       const std::string agent = name.substr(0, name.size() - domain_.size()) + ".slave" + domain_;
@@ -205,6 +216,24 @@ class NameComparer {
                            " in Mesos-DNS and " + abbreviate(in_muster) + " in muster");
   }
 
+  /// Removes the targets of a `.slave` name whose port muster has only on the container's address.
+  Values without_container_ports(const std::string& name, Values targets) const {
+    const std::string suffix = ".slave" + domain_;
+    if (!name.ends_with(suffix)) return targets;
+    const auto own = muster_services_.find(name.substr(0, name.size() - suffix.size()) + domain_);
+    if (own == muster_services_.end()) return targets;
+    std::map<Values, Values> endpoints;  // by task and port
+    for (const std::string& target : own->second) {
+      endpoints[task_names({target})] = resolve_targets({target}, muster_addresses_);
+    }
+    std::erase_if(targets, [&](const std::string& target) {
+      const auto found = endpoints.find(task_names({target}));
+      return found != endpoints.end() &&
+             found->second != resolve_targets({target}, mesos_dns_addresses_);
+    });
+    return targets;
+  }
+
   bool is_numbered_master(std::string_view name) const {
     constexpr std::string_view kMaster = "master";
     if (!name.starts_with(kMaster) || !name.ends_with(domain_)) return false;
@@ -214,13 +243,15 @@ class NameComparer {
   }
 
   /// Reduces SRV targets to task names. Removes `.slave`, which selects the agent's address, and a
-  /// prefix like `ip-9-0-2-130.`, which selects one of the task's addresses.
+  /// prefix like `ip-9-0-2-130.`, which selects one of the task's addresses. A task in a group
+  /// has a name with dots and one with hyphens.
   Values task_names(const Values& values) const {
     Values out;
     for (std::string value : values) {
       if (value.starts_with("ip-")) value.erase(0, value.find('.') + 1);
       const std::size_t slave = value.find(".slave" + domain_);
       if (slave != std::string::npos) value.erase(slave, std::string_view{".slave"}.size());
+      std::ranges::replace(value, '.', '-');
       out.insert(std::move(value));
     }
     return out;
@@ -232,6 +263,7 @@ class NameComparer {
   std::string server_name_;
   NameTable muster_addresses_;  // IPv4 only
   NameTable mesos_dns_addresses_;
+  NameTable muster_services_;
   api::Comparison result_;
   std::size_t identical_ = 0;
   DifferenceGroup agent_address_in_mesos_dns_;
@@ -242,6 +274,7 @@ class NameComparer {
   DifferenceGroup long_labels_;
   DifferenceGroup master_numbers_;
   DifferenceGroup schedulers_;
+  DifferenceGroup container_ports_;
   DifferenceGroup muster_only_;
 };
 

@@ -142,12 +142,33 @@ TEST_CASE("comparison messages match the golden file") {
 TEST_CASE("intended differences from Mesos-DNS are separated from the others") {
   const Comparison found = compare_differing_names();
   CHECK(found.alike == Lines{"1 name"});
-  REQUIRE(found.look.size() == 4);
+  REQUIRE(found.look.size() == 3);
   CHECK(mentions(found.look[0], {"odd.marathon.mesos", "10.0.0.6", "10.0.0.8"}));
   CHECK(mentions(found.look[1], {"old.marathon.mesos", "10.0.0.5"}));
   CHECK(found.look[2].find("dns.ip_sources = [\"host\", \"netinfo\"]") != std::string::npos);
-  CHECK(found.look[3].find("mesos.mode = \"poll\"") != std::string::npos);
-  CHECK(found.better.size() == 4);  // port 0, SRV target, master numbers, additional names
+  // Port 0, SRV target, master numbers, the scheduler's record, and additional names.
+  CHECK(found.better.size() == 5);
+}
+
+TEST_CASE("an SRV target on the Mesos agent is intended for both names of a task in a group") {
+  const auto found = compare_names(
+      zone(R"({"SRVs": {"_b.a._tcp.marathon.mesos.": ["b.a-1-s0.marathon.mesos.:31000"]}})"),
+      zone(R"({"SRVs": {"_b.a._tcp.marathon.mesos.": ["b-a-1-s0.marathon.slave.mesos.:31000"]}})"));
+  CHECK(found.look.empty());
+}
+
+TEST_CASE("a missing .slave record needs review only if its port is open on the Mesos agent") {
+  const auto compare_with_task_at = [](const std::string& address) {
+    const std::string common = R"({"As": {"a-1-s0.marathon.slave.mesos.": ["10.0.0.1"],
+      "a-1-s0.marathon.mesos.": [")" +
+                               address + R"("]},
+      "SRVs": {"_http._a._tcp.marathon.mesos.": ["a-1-s0.marathon.mesos.:80"])";
+    return compare_names(zone(common + R"(,
+      "_http._a._tcp.marathon.slave.mesos.": ["a-1-s0.marathon.slave.mesos.:80"]}})"),
+                         zone(common + "}}"));
+  };
+  CHECK(compare_with_task_at("9.0.0.2").look.empty());
+  CHECK(compare_with_task_at("10.0.0.1").look.size() == 1);
 }
 
 TEST_CASE("SRV targets with different names and the same address need no review") {
