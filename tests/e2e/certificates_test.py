@@ -30,6 +30,7 @@ class Report:
     served: dict  # the entry of each file
     refused: dict  # the reason for each file
     log: str
+    unused: dict  # the reason for each other file
 
 
 class Store:
@@ -51,7 +52,8 @@ class Store:
         self.write(dict(files))
         done = run(EDGE_CERTS, self.sources, self.installed, self.directory / "master.sock", check=True)
         report = json.loads((self.installed / "certificates.json").read_text())
-        return Report({one["file"]: one for one in report["certificates"]}, {one["file"]: one["why"] for one in report["refused"]}, done.stderr)
+        return Report({one["file"]: one for one in report["certificates"]}, {one["file"]: one["why"] for one in report["refused"]}, done.stderr,
+                      {one["file"]: one["why"] for one in report["unused"]})
 
     def listed(self):
         """Returns the file names in HAProxy's crt-list."""
@@ -93,6 +95,26 @@ def test_latest_expiry_wins_for_each_host_and_key_type(store):
                             "renewed-rsa.pem": self_signed("renewed.example", key_type=RSA).pem})
     assert set(report.served) == {"renewed.pem", "renewed-rsa.pem"}
     assert (store.installed / "certificates/renewed-old.pem").exists(), "an app can still select the older certificate by name"
+
+
+def issued(directory, name):
+    """Returns a certificate for 30 days from a new authority."""
+    authority, pair = directory / "authority.pem", self_signed(name, key_type=RSA)
+    authority.write_text(self_signed("authority").pem)
+    return KeyPair(openssl("x509", "-CA", authority, "-days", 30, stdin=pair.certificate), pair.key)
+
+
+def test_every_file_is_reported_and_backups_are_not_served(store):
+    www, leaked = self_signed("www.example", days=30), self_signed("www.example", days=300).pem
+    backups = ["www.pem.bak", "www.pem~", "www.pem.2026-01-31", "www.pem.dpkg-old", "old/www.pem"]
+    store.write({"www.pem": leaked})
+    store.install()
+    report = store.install(dict.fromkeys(backups, leaked) | {
+        "www.pem": www.certificate, "www.key": www.key, "www.pfx": b"\x30\x82", "README": "see the wiki",
+        "old.example.pem": self_signed("old.example").pem, "older.pem": self_signed("old.example", days=5).pem})
+    assert set(report.served) == {"www.pem", "old.example.pem"} and not report.refused
+    assert set(report.unused) == {*backups, "www.key", "www.pfx", "README", "older.pem"}
+    assert mentions(report.unused["older.pem"], "old.example.pem") and mentions(report.unused["www.pfx"], "PKCS")
 
 
 # Valid and invalid files in one directory
@@ -305,3 +327,16 @@ def test_client_directory_yields_the_thumbprints_of_its_accounts_only(directory)
     assert len(thumbprint(directory)) == THUMBPRINT_LENGTH
     add_account("second")
     assert [pathlib.Path(line.split()[1]).parent.name for line in thumbprint(directory).splitlines()] == ["first", "second"]
+
+
+def test_issued_certificate_wins_over_a_self_signed_one(served_store):
+    store = served_store
+    key = store.directory / "temp.key"
+    both = run("openssl", "req", "-x509", "-newkey", *P256, "-nodes", "-days", 3650, "-subj", "/CN=My Company", "-keyout", key,
+               "-addext", "subjectAltName=DNS:a.issued.example,DNS:intranet.example", check=True).stdout
+    wildcard = issued(store.directory, "*.issued.example")
+    report = store.install({"temp.pem": both + key.read_text(), "wildcard.pem": wildcard.pem,
+                            "temp-b.pem": self_signed("b.issued.example", days=3650).pem})
+    for host, certificate in {"a.issued.example": wildcard.certificate, "b.issued.example": wildcard.certificate, "intranet.example": both}.items():
+        wait_until(lambda: served_certificate(store, host) == certificate, f"{host} gets its certificate")
+    assert mentions(report.unused["temp.pem"], "wildcard.pem") and "temp-b.pem" not in report.served

@@ -11,6 +11,8 @@
 #include "base/io/state_file.hpp"
 #include "base/sha1.hpp"
 #include "base/shown_text.hpp"
+#include "base/text.hpp"
+#include "edge/io/certs/pem.hpp"
 #include "edge/io/certs/report.hpp"
 
 namespace muster::edge::certs {
@@ -32,6 +34,18 @@ bool has_certificate_extension(const fs::path& file) {
   return extensions.contains(file.extension().string());
 }
 
+/// Matches names such as "www.pem~", "www.pem.bak", "www.pem.2026-01-31" and "backup".
+bool is_backup_name(const fs::path& path) {
+  static const std::set<std::string_view> suffixes{"backup", "backups", "bak", "bkp",  "disabled",
+                                                   "dist",   "off",     "old", "orig", "rpmsave",
+                                                   "save",   "swp",     "tmp"};
+  const std::string name = ascii_lower(path.string());
+  const std::string stem = name.substr(0, name.find_last_not_of("0123456789.-_:") + 1);
+  const auto words = split(stem, ".-_ ");
+  return name.ends_with('~') || (stem != name && has_certificate_extension(stem)) ||
+         (!words.empty() && suffixes.contains(words.back()));
+}
+
 std::vector<fs::path> files_of(const fs::path& directory) {
   std::vector<fs::path> files;
   std::error_code error;
@@ -50,9 +64,7 @@ std::vector<fs::path> all_files(const fs::path& directory) {
       all.push_back(file);
       continue;
     }
-    for (const fs::path& inner : files_of(file)) {
-      if (!fs::is_directory(inner, error)) all.push_back(inner);
-    }
+    for (const fs::path& inner : files_of(file)) all.push_back(inner);
   }
   if (all.size() > kMaxFiles) all.resize(kMaxFiles);
   return all;
@@ -92,16 +104,24 @@ SourceFiles read_sources(const fs::path& directory) {
   SourceFiles found;
   for (const fs::path& path : all_files(directory)) {
     const std::string file = path.lexically_relative(directory).string();
-    auto bytes = read_file(path, kMaxFileBytes);
-    if (!bytes) {
-      if (has_certificate_extension(path)) {
-        found.rejected.push_back({file, "cannot read the file: " + bytes.error().message()});
-      }
+    std::error_code error;
+    if (std::ranges::any_of(fs::path{file}, is_backup_name)) {
+      found.unused.push_back({file, "unused: its name marks it as a backup"});
       continue;
     }
-    std::string text = text_of(*bytes);
-    if (has_certificate_extension(path) || text.find("-----BEGIN ") != std::string::npos) {
+    if (fs::is_directory(path, error)) {
+      found.unused.push_back({file, "unused: only direct subdirectories are searched"});
+      continue;
+    }
+    const auto bytes = read_file(path, kMaxFileBytes);
+    std::string text = bytes ? text_of(*bytes) : std::string{};
+    if (!bytes) {
+      (has_certificate_extension(path) ? found.rejected : found.unused)
+          .push_back({file, "cannot read the file: " + bytes.error().message()});
+    } else if (has_certificate_extension(path) || text.find("-----BEGIN ") != std::string::npos) {
       found.sources.push_back({file, std::move(text)});
+    } else {
+      found.unused.push_back({file, "unused: " + read_pem(text).problem});
     }
   }
   return found;
@@ -187,7 +207,10 @@ Result<void> InstalledCopies::write(const Selection& selection) {
   std::vector<std::pair<fs::path, std::string>> texts{{copies / kPlaceholderName, placeholder}};
   for (const ValidCertificate& served : selection.served) {
     texts.emplace_back(path_of(served.file), served.pem);
-    if (served.listed) list += path_of(served.file).string() + '\n';
+    if (!served.listed) continue;
+    list += path_of(served.file).string();
+    for (const std::string& host : served.remaining_hosts) list += ' ' + host;  // SNI filters
+    list += '\n';
   }
   if (list.empty()) list = (copies / kPlaceholderName).string() + '\n';
   texts.emplace_back(directory_ / kListFile, list);

@@ -11,10 +11,11 @@
 namespace muster::edge::certs {
 
 /// The files in a directory and its direct subdirectories, following symbolic links. Unreadable
-/// files are listed in `rejected`.
+/// files are listed in `rejected`, and backups and other files in `unused`.
 struct SourceFiles {
   std::vector<Source> sources;
   std::vector<RejectedFile> rejected;
+  std::vector<RejectedFile> unused;
 };
 SourceFiles read_sources(const std::filesystem::path& directory);
 

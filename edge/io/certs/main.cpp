@@ -108,6 +108,7 @@ int install_certificates(const std::string& directory, const std::string& state,
     SourceFiles found = read_sources(directory);
     selection = select_certificates(found.sources, now());
     for (RejectedFile& rejected : found.rejected) selection.rejected.push_back(std::move(rejected));
+    for (RejectedFile& unused : found.unused) selection.unused.push_back(std::move(unused));
     exclude_rejected_by_haproxy(selection, state);
     InstalledCopies copies{state, selection};
     copies.restore_previous(selection, now());

@@ -1,8 +1,11 @@
 #include "edge/io/certs/report.hpp"
 
+#include <algorithm>
+
 #include <boost/json.hpp>
 
 #include "base/shown_text.hpp"
+#include "base/text.hpp"
 
 namespace muster::edge::certs {
 namespace {
@@ -37,11 +40,35 @@ Report::Certificate read_certificate(const json::object& object) {
   return out;
 }
 
+json::array files_json(std::vector<RejectedFile> files) {
+  std::ranges::sort(files, {}, &RejectedFile::file);
+  json::array out;
+  for (const RejectedFile& one : files) {
+    out.push_back(json::object{{"file", printable(one.file)}, {"why", printable(one.reason)}});
+  }
+  return out;
+}
+
+std::vector<RejectedFile> read_files(const json::array& files) {
+  std::vector<RejectedFile> out;
+  for (const json::value& one : files) {
+    if (!one.is_object()) continue;
+    out.push_back({text_member(one.as_object(), "file"), text_member(one.as_object(), "why")});
+  }
+  return out;
+}
+
 }  // namespace
 
 std::string report_text(const Selection& selection, const std::vector<std::string>& copies) {
   json::array certificates;
+  std::vector<RejectedFile> unused = selection.unused;
   for (const ValidCertificate& served : selection.served) {
+    if (!served.superseded.empty()) {
+      const std::string use =
+          served.listed ? "used only for " + join(served.remaining_hosts) : "superseded";
+      unused.push_back({served.file, use + ": " + served.superseded});
+    }
     json::array hosts;
     for (const std::string& host : served.hosts) hosts.emplace_back(printable(host));
     if (!served.listed) continue;
@@ -50,12 +77,9 @@ std::string report_text(const Selection& selection, const std::vector<std::strin
                                         {"begins", served.not_before},
                                         {"ends", served.not_after}});
   }
-  json::array rejected;
-  for (const RejectedFile& one : selection.rejected) {
-    rejected.push_back(json::object{{"file", printable(one.file)}, {"why", one.reason}});
-  }
   return json::serialize(json::object{{"certificates", std::move(certificates)},
-                                      {"refused", std::move(rejected)},
+                                      {"refused", files_json(selection.rejected)},
+                                      {"unused", files_json(std::move(unused))},
                                       {"copies", json::value_from(copies)}}) +
          '\n';
 }
@@ -68,11 +92,8 @@ std::optional<Report> read_report(std::string_view text) {
   for (const json::value& one : array_member(document.as_object(), "certificates")) {
     if (one.is_object()) report.certificates.push_back(read_certificate(one.as_object()));
   }
-  for (const json::value& one : array_member(document.as_object(), "refused")) {
-    if (!one.is_object()) continue;
-    report.rejected.push_back(
-        {text_member(one.as_object(), "file"), text_member(one.as_object(), "why")});
-  }
+  report.rejected = read_files(array_member(document.as_object(), "refused"));
+  report.unused = read_files(array_member(document.as_object(), "unused"));
   for (const json::value& one : array_member(document.as_object(), "copies")) {
     if (one.is_string()) report.copies.emplace(one.as_string());
   }

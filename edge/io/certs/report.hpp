@@ -21,6 +21,7 @@ struct Report {
   };
   std::vector<Certificate> certificates;
   std::vector<RejectedFile> rejected;
+  std::vector<RejectedFile> unused;
   /// The file names that an SSL_CERT label can refer to.
   std::set<std::string> copies;
 };

@@ -35,10 +35,12 @@ bool key_matches(X509* certificate, EVP_PKEY* key) {
   return matches;
 }
 
+bool is_self_signed(const X509* certificate) {
+  return X509_NAME_cmp(X509_get_subject_name(certificate), X509_get_issuer_name(certificate)) == 0;
+}
+
 bool issued(X509* issuer, X509* subject) {
-  const bool self_signed =
-      X509_NAME_cmp(X509_get_subject_name(subject), X509_get_issuer_name(subject)) == 0;
-  return !self_signed && X509_check_issued(issuer, subject) == X509_V_OK;
+  return !is_self_signed(subject) && X509_check_issued(issuer, subject) == X509_V_OK;
 }
 
 /// Prefers a key in the same file.
@@ -134,6 +136,22 @@ void limit_to_validity(Period& period, const X509* certificate, std::int64_t now
   }
 }
 
+/// Describes a valid file that has only keys or only CA certificates.
+std::string supplement_use(const File& file, const Directory& directory) {
+  if (!file.pem.certificates.empty()) return "contains the issuer of another certificate";
+  for (const File& other : directory) {
+    for (const Certificate& certificate : other.pem.certificates) {
+      const auto matches = [&](const Key& key) {
+        return key_matches(certificate.get(), key.get());
+      };
+      if (std::ranges::any_of(file.pem.keys, matches)) {
+        return "contains the key of " + other.source->file;
+      }
+    }
+  }
+  return "unused: no certificate in its directory matches this key";
+}
+
 void select_in_directory(const Directory& directory, std::int64_t now, Selection& selection) {
   for (const File& file : directory) {
     std::string reason = file.pem.problem;
@@ -148,17 +166,48 @@ void select_in_directory(const Directory& directory, std::int64_t now, Selection
                                     .hosts = hosts_of(pair.leaf),
                                     .not_before = unix_time(X509_get0_notBefore(pair.leaf)),
                                     .not_after = unix_time(X509_get0_notAfter(pair.leaf)),
-                                    .key_type = EVP_PKEY_base_id(pair.key)});
+                                    .key_type = EVP_PKEY_base_id(pair.key),
+                                    .self_signed = is_self_signed(pair.leaf)});
+        continue;
       }
     }
-    if (!reason.empty()) selection.rejected.push_back({file.source->file, std::move(reason)});
+    if (reason.empty()) {
+      selection.unused.push_back({file.source->file, supplement_use(file, directory)});
+    } else {
+      selection.rejected.push_back({file.source->file, std::move(reason)});
+    }
   }
 }
 
-/// A host can have one certificate for each key type.
+/// A host can have one certificate for each key type. Ties go to the first file by name.
 bool supersedes(const ValidCertificate& other, const ValidCertificate& served) {
-  return other.key_type == served.key_type && !served.hosts.empty() &&
+  const bool preferred =
+      other.not_after != served.not_after ? other.not_after > served.not_after : &other < &served;
+  return preferred && other.self_signed == served.self_signed &&
+         other.key_type == served.key_type && !served.hosts.empty() &&
          std::ranges::includes(other.hosts, served.hosts);
+}
+
+/// Takes the hosts that have an issued certificate from a self-signed one. HAProxy itself would
+/// prefer an exact name to a wildcard, and ECDSA to RSA.
+void yield_to_issued(ValidCertificate& served, const std::vector<ValidCertificate>& all) {
+  std::vector<std::string> hosts = served.hosts;
+  for (const ValidCertificate& other : all) {
+    const auto is_covered = [&other](const std::string& host) {
+      const std::string wildcard = '*' + host.substr(std::min(host.find('.'), host.size()));
+      return std::ranges::binary_search(other.hosts, host) ||
+             std::ranges::binary_search(other.hosts, wildcard);
+    };
+    if (other.self_signed || std::erase_if(hosts, is_covered) == 0) continue;
+    served.superseded = "it is self-signed, and " + other.file + " has an issued certificate";
+  }
+  if (served.superseded.empty()) return;
+  // A common name such as "My Company" is not a host, and would be invalid in the crt-list.
+  std::erase_if(hosts, [](const std::string& host) {
+    return host.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789*.-_") != std::string::npos;
+  });
+  served.listed = !hosts.empty();
+  served.remaining_hosts = std::move(hosts);
 }
 
 }  // namespace
@@ -176,18 +225,23 @@ Selection select_certificates(const std::vector<Source>& sources, std::int64_t n
   return selection;
 }
 
-/// Among certificates for the same hosts, lists the one that expires last, then the first by name.
 void sort_and_deduplicate(Selection& selection) {
   std::ranges::sort(selection.served, {}, &ValidCertificate::file);
   std::ranges::sort(selection.rejected, {}, &RejectedFile::file);
   for (ValidCertificate& served : selection.served) {
-    served.listed =
-        std::ranges::none_of(selection.served, [&served](const ValidCertificate& other) {
-          const bool preferred = other.not_after != served.not_after
-                                     ? other.not_after > served.not_after
-                                     : &other < &served;
-          return preferred && supersedes(other, served);
-        });
+    const auto other = std::ranges::find_if(
+        selection.served,
+        [&served](const ValidCertificate& one) { return supersedes(one, served); });
+    served.listed = other == selection.served.end();
+    served.superseded.clear();
+    served.remaining_hosts.clear();
+    if (!served.listed) {
+      served.superseded =
+          other->file + " has the same hosts, and " +
+          (other->not_after > served.not_after ? "expires later" : "the same expiry");
+    } else if (served.self_signed) {
+      yield_to_issued(served, selection.served);
+    }
   }
 }
 

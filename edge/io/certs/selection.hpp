@@ -22,8 +22,11 @@ struct ValidCertificate {
   std::int64_t not_before = 0;     // Unix time
   std::int64_t not_after = 0;
   int key_type = 0;  // EVP_PKEY base ID
-  /// The certificate is in the crt-list. False if another one covers its hosts and expires later.
+  bool self_signed = false;
+  /// The certificate is in the crt-list. False if other certificates serve all its hosts.
   bool listed = true;
+  std::string superseded = {};  // which file serves some or all of its hosts instead, and why
+  std::vector<std::string> remaining_hosts = {};  // empty unless it serves only some of its hosts
 };
 
 struct RejectedFile {
@@ -41,13 +44,14 @@ struct Selection {
   std::vector<ValidCertificate> served;  // sorted by file name
   std::vector<RejectedFile> rejected;
   Period stable = {};  // no certificate becomes valid or expires within this period
+  std::vector<RejectedFile> unused = {};  // files that are not served, and need no attention
 };
 
 /// Pairs the certificates with their keys, and rejects those that are unusable at the Unix time
 /// `now`.
 Selection select_certificates(const std::vector<Source>& sources, std::int64_t now);
 
-/// Sorts by file name, and sets ValidCertificate::listed.
+/// Sorts by file name, and decides which certificate serves each host.
 void sort_and_deduplicate(Selection& selection);
 
 /// Generates a self-signed certificate for no host, for use while there is no other certificate.
