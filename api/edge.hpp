@@ -19,10 +19,12 @@ struct HaproxyStatus {
   std::string wants_reload;  // the reason for a pending reload
   Age last_reload_seconds;
   std::string last_error;
+  std::uint64_t app_id_port = 0;
+  std::vector<std::uint64_t> open_ports = {};
 };
 BOOST_DESCRIBE_STRUCT(HaproxyStatus, (),
                       (answers, version, pid, addresses, http_port, https_port, own_lines,
-                       wants_reload, last_reload_seconds, last_error))
+                       wants_reload, last_reload_seconds, last_error, app_id_port, open_ports))
 
 struct Certificate {
   std::string file;
@@ -40,8 +42,9 @@ BOOST_DESCRIBE_STRUCT(RejectedCertificate, (), (file, why))
 struct Certificates {
   std::vector<Certificate> served;
   std::vector<RejectedCertificate> refused;
+  std::vector<RejectedCertificate> unused = {};  // the other files, which need no attention
 };
-BOOST_DESCRIBE_STRUCT(Certificates, (), (served, refused))
+BOOST_DESCRIBE_STRUCT(Certificates, (), (served, refused, unused))
 
 /// A route of `app` that receives no requests because the app `goes_to` takes precedence.
 struct ShadowedRoute {

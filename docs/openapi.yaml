@@ -754,7 +754,26 @@ paths:
               schema: {type: string}
         "503":
           $ref: "#/components/responses/Error"
-          description: The node has no cluster state, HAProxy does not respond, or another process uses an ingress port.
+          description: The node has no cluster state, HAProxy does not respond, another process uses an ingress port, or access rules cannot be loaded.
+        default: {$ref: "#/components/responses/ProtocolError"}
+
+  /_haproxy_getpids:
+    servers:
+      - url: http://localhost:9090
+        description: "`edge.health_port` of an edge node."
+    get:
+      operationId: getIngressProcess
+      tags: [marathon-lb]
+      summary: Read the process ID of HAProxy
+      responses:
+        "200":
+          description: The ID of the process that accepts new connections.
+          content:
+            text/plain:
+              schema: {type: string}
+        "503":
+          $ref: "#/components/responses/Error"
+          description: HAProxy does not respond.
         default: {$ref: "#/components/responses/ProtocolError"}
 
   /haproxy:
@@ -774,7 +793,7 @@ paths:
           allowEmptyValue: true
       responses:
         "200":
-          description: Statistics as CSV, with marathon-lb's backend names.
+          description: Statistics as CSV, with marathon-lb's names. Each instance has one row, with the status `UP`, `DOWN`, or `MAINT` while a newer version replaces it.
           content:
             text/plain:
               schema: {type: string}
@@ -2035,7 +2054,7 @@ components:
           description: State of HAProxy.
           type: object
           required: [answers, version, pid, addresses, http_port, https_port, own_lines, wants_reload,
-            last_reload_seconds, last_error]
+            last_reload_seconds, last_error, app_id_port, open_ports]
           properties:
             answers:
               description: True if HAProxy responds to the daemon.
@@ -2070,12 +2089,19 @@ components:
               description: Time since the last reload; null if there was none.
               type: [integer, "null"]
             last_error:
-              description: Current error of HAProxy or of writing its configuration, or empty.
+              description: Current error of HAProxy, of the access rules in `edge.d` or of writing the configuration, or empty.
               type: string
+            app_id_port:
+              description: Value of `edge.app_id_port`.
+              type: integer
+            open_ports:
+              description: Ports that the configuration opens, in ascending order; empty if HAProxy does not respond.
+              type: array
+              items: {type: integer}
         certificates:
           description: TLS certificates.
           type: object
-          required: [served, refused]
+          required: [served, refused, unused]
           properties:
             served:
               description: Installed certificates.
@@ -2106,6 +2132,19 @@ components:
                     type: string
                   why:
                     description: Reason for the rejection.
+                    type: string
+            unused:
+              description: Other files, such as keys and backups, and certificates that are superseded for some or all hosts.
+              type: array
+              items:
+                type: object
+                required: [file, why]
+                properties:
+                  file:
+                    description: File name.
+                    type: string
+                  why:
+                    description: What the file is used for, or why it is not used.
                     type: string
         shadowed:
           description: Routes that receive no requests because another app takes precedence.

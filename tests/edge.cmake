@@ -8,7 +8,7 @@ muster_test(edge_core_test LABEL unit
 
 muster_test(edge_io_test LABEL unit
   SOURCES unit/edge/folder_test.cpp unit/edge/haproxy_user_test.cpp unit/edge/settings_test.cpp
-    unit/edge/config_directory_test.cpp unit/edge/isolation_test.cpp unit/edge/scale_test.cpp
+    unit/edge/config_directory_test.cpp unit/edge/isolation_test.cpp unit/edge/scale_test.cpp unit/edge/operator_files_test.cpp
   DEPENDS muster::edge::io)
 
 muster_fuzzer(edge_labels_fuzz muster::edge::core)
@@ -25,6 +25,8 @@ muster_pytest("edge: routes belong to apps, and the operator's rules apply to al
 muster_pytest("edge: muster-dev starts an ingress, where a route lasts until Marathon deletes the app" e2e/dev_edge_test.py)
 muster_pytest("edge: hostile labels affect only their own app" e2e/edge_hostile_labels_test.py)
 muster_pytest("edge: invalid, deleted and unwritable files do not interrupt the ingress" e2e/edge_files_test.py)
+muster_pytest("edge: the operator's access rules apply, or their ports are closed" e2e/edge_access_rules_test.py)
+muster_pytest("edge: the self-test sends requests, and the statistics suit zdd.py" e2e/edge_self_test_test.py)
 muster_pytest("edge: the cause of a failed reload or start is found and excluded" e2e/edge_recovery_test.py)
 muster_pytest("edge: 10,000 apps are served, on separate hosts and on one host" e2e/edge_scale_test.py LABELS long TIMEOUT 600)
 muster_pytest("edge: certbot and lego obtain and renew certificates as documented" e2e/edge_authority_test.py LABELS long)

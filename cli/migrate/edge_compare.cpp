@@ -1,5 +1,7 @@
 // `muster edge compare`: compares this node's routing with that of a running marathon-lb.
 
+#include <algorithm>
+#include <map>
 #include <optional>
 
 #include "cli/ask.hpp"
@@ -29,6 +31,34 @@ std::string describe_target(const std::string& backend, bool https) {
   return printable(backend) + (https ? ", HTTPS only" : "");
 }
 
+/// Compares with the ports that are open, which may be fewer than the labels ask for.
+std::vector<edge::Difference> find_differences(const edge::MarathonLbConfig& marathon_lb,
+                                               const api::Edge& ingress) {
+  const api::HaproxyStatus& haproxy = ingress.haproxy;
+  const auto is_open = [&haproxy](std::uint64_t port) {
+    return std::ranges::binary_search(haproxy.open_ports, port);
+  };
+  std::map<edge::AppPort, const api::EdgeApp*> apps;
+  for (const api::EdgeApp& app : ingress.apps) apps.emplace(edge::AppPort{app.app, app.port}, &app);
+  const auto is_closed = [&](const edge::AppPort& port, bool service_port) {
+    if (!apps.contains(port)) return false;
+    const api::EdgeApp& app = *apps.at(port);
+    const bool has_listener =
+        app.service_port_error.empty() && is_open(app.service_port.value_or(0));
+    return !app.left_out.empty() || (service_port && !has_listener);
+  };
+  auto differences = edge::compare(marathon_lb, routes_of(ingress), is_closed);
+  // These may have other numbers while both programs run on one host.
+  for (const auto& [frontend, port] : {std::pair{"marathon_http_in", haproxy.http_port},
+                                       std::pair{"marathon_https_in", haproxy.https_port},
+                                       std::pair{"marathon_http_appid_in", haproxy.app_id_port}}) {
+    const auto served = marathon_lb.shared_frontends.find(frontend);
+    if (served == marathon_lb.shared_frontends.end() || is_open(port)) continue;
+    differences.push_back({':' + std::to_string(served->second.number()), frontend, "closed"});
+  }
+  return differences;
+}
+
 int show_differences(const std::vector<edge::Difference>& differences,
                      const edge::MarathonLbConfig& marathon_lb) {
   for (const std::string& backend : marathon_lb.unparsed_backends) {
@@ -47,6 +77,10 @@ int show_differences(const std::vector<edge::Difference>& differences,
          describe_target(difference.muster_backend, difference.muster_redirects)});
   }
   print(table(rows));
+  const auto is_closed = [](const auto& one) { return one.muster_backend.ends_with("closed"); };
+  if (std::ranges::any_of(differences, is_closed)) {
+    print("\nrun `muster edge` to see why a port is closed\n");
+  }
   return kTrouble;
 }
 
@@ -67,7 +101,7 @@ int compare_edge(const Target& target, const std::string& url) {
   const auto hosts = http_get(*server, "/_haproxy_getvhostmap", kFetchTimeout);
   const edge::MarathonLbConfig marathon_lb = edge::parse_marathon_lb_config(
       config->body, hosts && hosts->status == 200 ? std::string_view{hosts->body} : "");
-  return show_differences(edge::compare(marathon_lb, routes_of(api::from_json<api::Edge>(*local))),
+  return show_differences(find_differences(marathon_lb, api::from_json<api::Edge>(*local)),
                           marathon_lb);
 }
 

@@ -42,13 +42,15 @@ std::string show_apps(const std::vector<api::EdgeApp>& apps) {
   return table(rows);
 }
 
-std::string show_certificates(const std::vector<api::Certificate>& certificates) {
-  if (certificates.empty()) return {};
+std::string show_certificates(const api::Certificates& certificates) {
   Rows rows{{"CERTIFICATE", "HOSTS", "EXPIRES"}};
-  for (const api::Certificate& certificate : certificates) {
+  for (const api::Certificate& certificate : certificates.served) {
     rows.push_back({certificate.file, join(certificate.hosts), certificate.ends});
   }
-  return '\n' + table(rows);
+  std::string out = certificates.served.empty() ? "" : '\n' + table(rows);
+  rows = {{"FILE", "USE"}};
+  for (const auto& [file, why] : certificates.unused) rows.push_back({file, why});
+  return certificates.unused.empty() ? out : out + '\n' + table(rows);
 }
 
 /// Any part of a message may come from a label, so each line is made printable as a whole.
@@ -83,7 +85,7 @@ int edge(const Target& target) {
     print_json(*response);
   } else {
     print((error.empty() ? "" : printable(error) + "\n\n") + show_apps(ingress.apps) +
-          show_failed_routes(ingress) + show_certificates(ingress.certificates.served) +
+          show_failed_routes(ingress) + show_certificates(ingress.certificates) +
           show_edge_problems(ingress));
   }
   const auto has_failed = [](const api::EdgeApp& app) { return app.status.has_failed(); };

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "api/edge.hpp"
+#include "base/text.hpp"
 #include "daemon/diagnosis/reasons.hpp"
 #include "daemon/diagnosis/route_status.hpp"
 #include "edge/core/stats_csv.hpp"
@@ -112,6 +113,12 @@ api::HaproxyStatus haproxy_status(const edge::Edge& edge, TimePoint now) {
   api::Strings custom_files;
   if (!settings.additions.http.empty()) custom_files.emplace_back("http.cfg");
   if (!settings.additions.tcp.empty()) custom_files.emplace_back("tcp.cfg");
+  std::string error = access_rules_error(edge);
+  if (error.empty()) error = status.error.empty() ? status.disk_error : status.error;
+  std::vector<std::uint64_t> open_ports;
+  for (const Port port : status.responsive ? edge.open_ports() : std::set<Port>{}) {
+    open_ports.push_back(port.number());
+  }
   return {.answers = status.responsive,
           .version = status.version,
           .pid = status.pid,
@@ -121,7 +128,9 @@ api::HaproxyStatus haproxy_status(const edge::Edge& edge, TimePoint now) {
           .own_lines = std::move(custom_files),
           .wants_reload = status.pending_reload,
           .last_reload_seconds = seconds_since(status.last_reload, now),
-          .last_error = status.error.empty() ? status.disk_error : status.error};
+          .last_error = std::move(error),
+          .app_id_port = settings.app_ids,
+          .open_ports = std::move(open_ports)};
 }
 
 api::ShadowedRoute describe_shadowed(const edge::Shadowed& route) {
@@ -169,6 +178,7 @@ api::Certificates describe_certificates(const edge::CertificateWatch& certificat
     out.served.push_back({served.file, served.hosts, edge::certs::format_date(served.not_after)});
   }
   for (const auto& file : report->rejected) out.refused.push_back({file.file, file.reason});
+  for (const auto& file : report->unused) out.unused.push_back({file.file, file.reason});
   return out;
 }
 
@@ -225,6 +235,9 @@ std::vector<api::EdgeProblem> describe_problems(const edge::Edge& edge,
   for (const auto& [file, why] : edge.status().rejected_files) {
     out.push_back({.app = "", .label = file, .what = "is ignored: " + why});
   }
+  for (const auto& [file, what] : edge.status().line_problems) {
+    out.push_back({.app = "", .label = file, .what = what});
+  }
   add_port_problems(edge, out);
   for (const auto& [app, problems] : edge.apps().problems()) {
     for (const edge::LabelProblem& problem : problems) {
@@ -237,19 +250,45 @@ std::vector<api::EdgeProblem> describe_problems(const edge::Edge& edge,
 
 }  // namespace
 
-Reply haproxy_stats_reply(const edge::Edge& edge) {
-  std::map<std::string, std::string> names;
-  for (const auto& [backend, port] : edge.proxy().owners()) {
-    const auto served = edge.apps().ports().find(port);
-    const bool known = served != edge.apps().ports().end() && served->second.rules.port;
-    const std::size_t number = known ? served->second.rules.port->number() : port.index;
-    names.emplace(backend, edge::marathon_lb_name(port.app, number));
+std::string access_rules_error(const edge::Edge& edge) {
+  const std::set<std::string> closed = edge.closed_rule_files();
+  if (!closed.empty()) {
+    const auto ports_of = [](const std::string& file) {
+      return file == "http.cfg" ? "the HTTP and HTTPS ports" : "the service ports";
+    };
+    return join(closed, " and ", ports_of) + " are closed until the access rules in " +
+           join(closed, " and ") + " can be loaded";
   }
-  return {[names = std::move(names), backends = edge.proxy().backends(),
-           socket = edge.proxy().settings().stats_socket]() -> HttpResponse {
+  const std::string& blocker = edge.status().reload_blocker;
+  if (blocker.empty() || !edge.status().responsive) return {};
+  return "HAProxy is not reloaded until the access rules in " + blocker +
+         " can be loaded again, and a restart would close their ports";
+}
+
+Reply haproxy_stats_reply(const edge::Edge& edge, const cluster::Table& view) {
+  std::map<std::string, edge::StatsBackend> backends;
+  for (const auto& [name, port] : edge.proxy().owners()) {
+    const auto served = edge.apps().ports().find(port);
+    const auto slots = edge.proxy().backends().find(name);
+    if (served == edge.apps().ports().end() || slots == edge.proxy().backends().end()) continue;
+    const std::optional<Port> service_port = served->second.rules.port;
+    edge::StatsBackend& backend = backends[name];
+    backend.name =
+        edge::marathon_lb_name(port.app, service_port ? service_port->number() : port.index);
+    backend.slots = slots->second;
+    for (const edge::Instance& instance : served->second.instances) {
+      const auto task = view.task(instance.task);
+      const auto agent = task == nullptr ? nullptr : view.agent(task->agent_id);
+      backend.instances[instance.endpoint] = {
+          edge::marathon_lb_server_name(agent == nullptr ? "" : agent->hostname, instance.endpoint),
+          instance.draining};
+    }
+  }
+  return {[backends = std::move(backends),
+           socket = edge.proxy().settings().stats_socket]() mutable -> HttpResponse {
             const auto response = edge::query_socket(socket, "show stat", kStatsTimeout);
             if (!response) return text_response("HAProxy is not responding\n", 503);
-            return text_response(edge::stats_csv(*response, names, backends));
+            return text_response(edge::stats_csv(*response, std::move(backends)));
           },
           Cost::listing};
 }

@@ -25,6 +25,9 @@ void describe_app_routes(const edge::Edge& edge, const cluster::Table& view, con
 std::vector<std::string> route_conflicts(const edge::Edge& edge);
 
 /// Serves HAProxy's statistics as CSV, with the backend names of marathon-lb.
-Reply haproxy_stats_reply(const edge::Edge& edge);
+Reply haproxy_stats_reply(const edge::Edge& edge, const cluster::Table& view);
+
+/// Describes the effect of access rules that cannot be loaded, or returns an empty string.
+std::string access_rules_error(const edge::Edge& edge);
 
 }  // namespace muster::daemon

@@ -20,10 +20,15 @@ void check_edge(const EdgeHealth& edge, HealthReport& report) {
     for (const Port port : edge.unavailable_ports) ports += ' ' + std::to_string(port.number());
     report.fail("edge", "Ingress is down on " + ports + " of this node: " +
                             edge.unavailable_reason + "; check `ss -ltnp` and edge.address");
+  } else if (edge.has_closed_rules) {
+    report.fail("edge", "Ingress is down on this node: " + edge.access_rules_error +
+                            "; run `muster edge` for details");
   } else if (!edge.emptied_directory.empty()) {
     report.fail("edge", "HTTPS is down on this node: the certificates in " +
                             edge.emptied_directory +
                             " were deleted; run `systemctl start muster-edge-certs`");
+  } else if (!edge.access_rules_error.empty()) {
+    report.warn("edge", edge.access_rules_error + "; run `muster edge` for details");
   } else if (edge.has_failed_installation) {
     report.warn("edge",
                 "New certificates are not in use, because they cannot be installed; run "
@@ -51,6 +56,10 @@ void check_edge(const EdgeHealth& edge, HealthReport& report) {
                             first_names(edge.closed_apps) + "; run `muster edge` for details");
   } else if (!edge.rejected_files.empty()) {
     report.warn("edge", "The ingress ignores " + first_names(edge.rejected_files) +
+                            " in edge.d; run `muster edge` for details");
+  } else if (!edge.files_with_ignored_lines.empty()) {
+    report.warn("edge", "The ingress cannot apply some lines of " +
+                            first_names(edge.files_with_ignored_lines) +
                             " in edge.d; run `muster edge` for details");
   }
 }

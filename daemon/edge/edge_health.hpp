@@ -22,6 +22,9 @@ struct EdgeHealth {
   std::set<std::string> rejected_files = {};  // in edge.d
   std::string emptied_directory = {};         // edge.certificates, if its files were deleted
   bool has_failed_installation = false;       // muster-edge-certs could not write its copies
+  std::set<std::string> files_with_ignored_lines = {};
+  std::string access_rules_error = {};
+  bool has_closed_rules = false;  // ports are closed because of `access_rules_error`
 };
 
 /// Reports the most serious problem of the ingress.

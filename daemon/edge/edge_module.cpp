@@ -191,12 +191,19 @@ void EdgeModule::add_health_listener(const Endpoint& endpoint) {
 }
 
 Reply EdgeModule::handle_health_request(const Request& request) const {
-  if (request.path == "/haproxy" && request.has("stats;csv")) return haproxy_stats_reply(*edge_);
+  if (request.path == "/haproxy" && request.has("stats;csv")) {
+    return haproxy_stats_reply(*edge_, state_.view());
+  }
+  if (request.path == "/_haproxy_getpids") {
+    if (!edge_->status().responsive) return text_reply(503, "HAProxy is not responding");
+    return text_reply(200, std::to_string(edge_->status().pid));
+  }
   if (request.path != "/_haproxy_health_check")
     return text_reply(404, "not found: " + request.path);
   if (!state_.is_complete() || !edge_->status().responsive) return text_reply(503, "not ready");
   if (certificates_->has_lost_certificates()) return text_reply(503, "certificates are missing");
   if (edge_->is_ready()) return text_reply(200, "ok");
+  if (!edge_->closed_rule_files().empty()) return text_reply(503, "access rules are invalid");
   return text_reply(503, "another process is using port " +
                              std::to_string(edge_->unavailable_http_ports().front().number()));
 }
@@ -259,14 +266,34 @@ std::string EdgeModule::outdated_publisher() const {
   return gossip_.status().publisher_address;
 }
 
-std::optional<std::set<Port>> EdgeModule::expected_ports() const {
+std::optional<self_test::IngressPlan> EdgeModule::self_test_plan() const {
   if (edge_ == nullptr) return std::nullopt;
   const edge::Edge::Status& status = edge_->status();
   const edge::Proxy& proxy = edge_->proxy();
   const bool is_current = status.responsive && status.pending_reload.empty() &&
                           !proxy.has_structural_changes() &&
                           status.config_digest == proxy.config_digest();
-  return is_current ? proxy.open_ports() : std::set<Port>{};
+  if (!is_current) return self_test::IngressPlan{};
+  const edge::MainSettings& settings = proxy.settings();
+  self_test::IngressPlan plan{.open_ports = edge_->open_ports(), .https_port = settings.https};
+  std::ranges::copy_if(settings.addresses, std::back_inserter(plan.addresses), &IpAddress::is_v4);
+  const edge::ServicePorts service_ports = proxy.service_ports(edge_->apps());
+  for (const Port port : plan.open_ports) {
+    const bool in_range = settings.ports.contains(port) && !service_ports.excluded.contains(port);
+    if (in_range || service_ports.extra.contains(port)) plan.routed_ports.insert(port);
+  }
+  if (!plan.routed_ports.empty()) plan.sampled_ports.insert(*plan.routed_ports.rbegin());
+  // These two are tested even if HAProxy has skipped them for another program.
+  const std::uint16_t https = settings.crt_list.empty() ? 0 : settings.https;
+  for (const std::uint16_t number : {settings.http, https}) {
+    if (const auto port = Port::from(number)) plan.sampled_ports.insert(*port);
+  }
+  plan.routed_ports.insert(plan.sampled_ports.begin(), plan.sampled_ports.end());
+  // A listener in edge.d may use the same port on a more specific address.
+  for (const edge::NodeListener& other : settings.node_listeners) {
+    std::erase_if(plan.routed_ports, [&other](Port port) { return other.ports.contains(port); });
+  }
+  return plan;
 }
 
 void EdgeModule::describe_app(const std::string& app, api::AppPart& part) const {
@@ -316,6 +343,10 @@ void EdgeModule::check_health(HealthReport& report) {
   for (const auto& entry : edge_->proxy().closed_ports())
     health.closed_apps.insert(entry.first.app);
   for (const auto& [file, reason] : status.rejected_files) health.rejected_files.insert(file);
+  for (const auto& [file, what] : status.line_problems)
+    health.files_with_ignored_lines.insert(file);
+  health.access_rules_error = access_rules_error(*edge_);
+  health.has_closed_rules = !edge_->closed_rule_files().empty();
   check_edge(health, report);
   // The search visits every route, so an idle node without conflicts skips it.
   if (!route_conflicts_.empty() || report.now - changed_at_ < kConflictSearchTime) {

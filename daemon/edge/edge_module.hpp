@@ -11,6 +11,7 @@
 #include "daemon/http/router.hpp"
 #include "daemon/queries/local_calls.hpp"
 #include "daemon/runtime.hpp"
+#include "daemon/self_test/ingress_probe.hpp"
 #include "edge/core/dns_names.hpp"
 
 namespace muster::edge {
@@ -49,9 +50,9 @@ class EdgeModule final : public Module {
   void set_policy_check(std::function<bool(const Task&, const TaskPort&)> check);
   /// Returns the exposed apps that have instances which network policy closes to this node.
   std::vector<std::string> apps_denied_by_policy() const;
-  /// Returns the ports on which HAProxy must listen, or nothing without an ingress. The set is
-  /// empty while HAProxy does not run the current configuration.
-  std::optional<std::set<Port>> expected_ports() const;
+  /// Returns nothing without an ingress. The plan has no open ports while HAProxy does not run the
+  /// current configuration.
+  std::optional<self_test::IngressPlan> self_test_plan() const;
   /// Adds this node's routes of the app to `part`, if it is an edge node.
   void describe_app(const std::string& app, api::AppPart& part) const;
   /// Returns the apps whose ingress labels or ports this node rejects.

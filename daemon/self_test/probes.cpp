@@ -9,9 +9,8 @@
 
 #include <linux/filter.h>
 
+#include "base/io/netlink.hpp"
 #include "base/io/random.hpp"
-#include "base/io/socket_diag.hpp"
-#include "base/text.hpp"
 #include "dns/io/sockets.hpp"
 
 namespace muster::daemon::self_test {
@@ -160,22 +159,6 @@ Result<void> query_probe(const dns::LoopProbe& probe, const Endpoint& server,
   const bool is_own =
       dns::LoopProbe::has_marker(std::span{response}.first(static_cast<std::size_t>(size)));
   return is_own ? Result<void>{} : netlink::errno_code(EBADMSG);
-}
-
-Check check_listeners(const std::set<Port>& ports) {
-  std::set<Port> missing = ports;
-  const auto done =
-      diag::each_socket(IPPROTO_TCP, diag::kListening, 0,
-                        [&missing](const diag::InetSocket& one) { missing.erase(one.local.port); });
-  if (!done) return Check::skipped("cannot list sockets: " + done.error().message());
-  if (missing.empty()) return {};
-  std::vector<std::string> numbers;
-  numbers.reserve(missing.size());
-  for (const Port port : missing) numbers.push_back(std::to_string(port.number()));
-  return Check::failure(
-      std::string{"The ingress does not listen on "} + (numbers.size() == 1 ? "port " : "ports ") +
-      some_of(numbers, kMaxListed) +
-      ", although HAProxy runs the current configuration; run `systemctl reload muster-edge`");
 }
 
 }  // namespace muster::daemon::self_test

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <set>
 #include <string>
 #include <utility>
 
@@ -38,8 +37,5 @@ bool is_shortage(const ErrorCode& error);
 /// Sends a query that only this daemon can answer. `zone` is a domain name in text form.
 Result<void> query_probe(const dns::LoopProbe& probe, const Endpoint& server,
                          const std::string& zone);
-
-/// Reads the kernel's list of listeners, because a connection to a service port would reach an app.
-Check check_listeners(const std::set<Port>& ports);
 
 }  // namespace muster::daemon::self_test

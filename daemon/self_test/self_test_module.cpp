@@ -85,10 +85,10 @@ self_test::Plan SelfTestModule::make_plan(TimePoint now) {
     plan.dns = {server->loop_probe(), server->bound(), runtime_.config.dns.domain,
                 !dns_.is_bypassed()};
   }
-  if (auto ports = edge_.expected_ports(); ports && ports->empty()) {
+  if (auto ingress = edge_.self_test_plan(); ingress && ingress->open_ports.empty()) {
     plan.skipped[Path::ingress] = Check::skipped("HAProxy does not run the current configuration");
-  } else if (ports) {
-    plan.ingress_ports = *std::move(ports);
+  } else {
+    plan.ingress = std::move(ingress);
   }
   return plan;
 }

@@ -71,7 +71,7 @@ TimedRound run_checks(const Plan& plan) {
   Round round = plan.skipped;
   if (!plan.vip_probes.empty()) round[Path::host_vip] = check_vips(plan);
   if (plan.dns) round[Path::dns] = check_dns(*plan.dns);
-  if (!plan.ingress_ports.empty()) round[Path::ingress] = check_listeners(plan.ingress_ports);
+  if (plan.ingress) round[Path::ingress] = check_ingress(*plan.ingress);
   const auto before = thread_cpu_time();
   if (plan.evaluates_firewall) round.merge(check_firewall_paths(plan.firewall));
   return {std::move(round),

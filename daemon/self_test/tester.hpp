@@ -3,11 +3,11 @@
 #include <chrono>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
 #include "daemon/self_test/firewall_checks.hpp"
+#include "daemon/self_test/ingress_probe.hpp"
 #include "daemon/self_test/probes.hpp"
 
 namespace muster::daemon::self_test {
@@ -30,7 +30,7 @@ struct Plan {
   std::optional<Dns> dns = {};
   FirewallInput firewall = {};
   bool evaluates_firewall = false;
-  std::set<Port> ingress_ports = {};
+  std::optional<IngressPlan> ingress = {};
 };
 
 struct TimedRound {

@@ -1,9 +1,14 @@
 #include "edge/core/additions.hpp"
 
-#include <functional>
+#include <array>
+#include <optional>
 #include <string_view>
+#include <utility>
 
 #include "base/text.hpp"
+#include "edge/core/label_syntax.hpp"
+#include "edge/core/permissions.hpp"
+#include "edge/core/rule_files.hpp"
 
 namespace muster::edge {
 namespace {
@@ -11,44 +16,134 @@ namespace {
 constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
 constexpr std::string_view kAlert = "[ALERT]";
 
-void each_line(std::string_view text, const std::function<void(std::string_view)>& visit) {
-  while (!text.empty()) {
-    const std::string_view line = text.substr(0, text.find('\n'));
-    text.remove_prefix(std::min(line.size() + 1, text.size()));
-    visit(line);
-  }
-}
+constexpr auto kSectionKeywords = std::to_array<std::string_view>(
+    {"acme", "backend", "cache", "crt-store", "defaults", "fcgi-app", "frontend", "global",
+     "http-errors", "listen", "log-forward", "log-profile", "mailers", "peers", "program",
+     "resolvers", "ring", "traces", "userlist"});
 
-std::string lines_of_file(const std::string& name, std::string_view text, bool whole_sections) {
-  text = without_bom(text);
-  const std::string section = name.substr(0, name.find('.'));
-  std::string out = (whole_sections ? "\n# " : "  # ") + name + '\n';
-  each_line(text, [&](std::string_view line) {
-    if (line.ends_with('\r')) line.remove_suffix(1);
-    const std::string_view content = trim(line);
-    if (content.empty() || (!whole_sections && content == section)) return;
-    if (whole_sections) {
-      out.append(line).append("\n");
-    } else {
-      out.append("  ").append(content).append("\n");
+class FileMerger {
+ public:
+  Additions merge(const AdditionFiles& files) {
+    for (const auto& [name, text] : files) add_file(name, without_bom(text));
+    if (unused_defaults_) problems_.push_back(*unused_defaults_);
+    out_.http = with_scoped_allow(out_.http);
+    return std::move(out_);
+  }
+  const std::vector<LineProblem>& problems() const noexcept { return problems_; }
+
+ private:
+  using Words = std::vector<std::string>;
+
+  /// Returns the part of muster's configuration for a file's stem, or null.
+  std::string* part_named(std::string_view name) {
+    if (name == "global") return &out_.global;
+    if (name == "defaults") return &out_.defaults;
+    if (name == "http") return &out_.http;
+    return name == "tcp" ? &out_.tcp : nullptr;
+  }
+
+  void add_file(const std::string& name, std::string_view text) {
+    file_ = name;
+    const std::string stem = name.substr(0, name.rfind('.'));
+    std::string* const own_part = part_named(stem);
+    target_ = own_part;
+    has_http_rules_ = std::ranges::any_of(split(text, "\r\n"), [](std::string_view line) {
+      return trim(line).starts_with("http-request");
+    });
+    (own_part == nullptr ? out_.sections += '\n' : * own_part += "  ") += "# " + name + '\n';
+    bool is_first = true;
+    for (const std::string_view line : split(text, "\r\n")) {
+      const Words words = line_words(line);
+      if (words.empty()) continue;
+      line_ = trim(line);
+      const bool is_heading = is_one_of(kSectionKeywords, words[0]);
+      // A copy of one of marathon-lb's frontend templates starts with a heading.
+      const bool names_own_frontend =
+          std::exchange(is_first, false) && words[0] == "frontend" && is_one_of(kRuleFiles, name);
+      if (own_part != nullptr && part_named(words[0]) != nullptr) {
+        end_section();
+        target_ = part_named(words[0]);
+      } else if (!names_own_frontend) {
+        if (is_heading) start_section(words);
+        add_line(words, is_heading);
+      }
     }
-  });
-  return out;
-}
+    end_section();
+  }
+
+  void start_section(const Words& words) {
+    end_section();
+    target_ = &out_.sections;
+    if (words[0] == "frontend") {
+      unbound_frontend_ = problem(
+          "which has no effect without a `bind` line; move the rules for apps to http.cfg or "
+          "tcp.cfg");
+    }
+    if (words[0] == "frontend" || words[0] == "backend" || words[0] == "listen") {
+      unused_defaults_.reset();
+    } else if (words[0] == "defaults") {
+      unused_defaults_ =
+          problem("which applies to no section; move the settings for apps to defaults.cfg");
+    }
+  }
+
+  void end_section() {
+    if (unbound_frontend_) problems_.push_back(*std::exchange(unbound_frontend_, std::nullopt));
+  }
+
+  void add_line(const Words& words, bool is_heading) {
+    if (words[0] == "bind") unbound_frontend_.reset();
+    if (const std::string_view reason = omission_reason(words); !reason.empty()) {
+      problems_.push_back(problem("which is ignored: " + std::string{reason}));
+      return;
+    }
+    if (target_ == &out_.tcp && words[0] == "http-request") {
+      problems_.push_back(
+          problem("which cannot apply to apps in TCP mode; use a `tcp-request` rule"));
+    }
+    // A conditional such as `.if` may precede the first heading.
+    (target_ == nullptr ? out_.sections : *target_) += (is_heading ? "" : "  ") + line_ + '\n';
+  }
+
+  std::string_view omission_reason(const Words& words) const {
+    const std::string& keyword = words[0];
+    const bool is_rule =
+        keyword == "http-request" || keyword == "http-response" || keyword == "tcp-request";
+    if (target_ == nullptr && !keyword.starts_with('.')) {
+      return "it is outside a section; move it to http.cfg, tcp.cfg, defaults.cfg or global.cfg";
+    }
+    if (target_ == &out_.defaults && is_rule) return "move rules to http.cfg or tcp.cfg";
+    if (target_ == &out_.global && keyword == "description") {
+      return "muster identifies its configuration by that setting; remove the line";
+    }
+    // HTTP rules in tcp.cfg need `mode http`, and must stay in force.
+    const bool changes_mode = (target_ == &out_.http && words.back() != "http") ||
+                              (target_ == &out_.tcp && words.back() != "tcp" && !has_http_rules_);
+    if (keyword == "mode" && changes_mode) return "each app sets its mode with a MODE label";
+    return {};
+  }
+
+  LineProblem problem(const std::string& what) const {
+    return {file_, "has the line `" + line_ + "`, " + what};
+  }
+
+  Additions out_;
+  std::vector<LineProblem> problems_;
+  std::string file_;
+  std::string line_;
+  bool has_http_rules_ = false;    // in the current file
+  std::string* target_ = nullptr;  // null outside a section
+  std::optional<LineProblem> unbound_frontend_;
+  std::optional<LineProblem> unused_defaults_;
+};
 
 }  // namespace
 
-Additions additions_of(const AdditionFiles& files) {
-  Additions out;
-  for (const auto& [name, text] : files) {
-    std::string* const to = name == "global.cfg"     ? &out.global
-                            : name == "defaults.cfg" ? &out.defaults
-                            : name == "http.cfg"     ? &out.http
-                            : name == "tcp.cfg"      ? &out.tcp
-                                                     : nullptr;
-    (to == nullptr ? out.sections : *to) += lines_of_file(name, text, to == nullptr);
-  }
-  return out;
+Additions additions_of(const AdditionFiles& files, std::vector<LineProblem>* problems) {
+  FileMerger merger;
+  Additions additions = merger.merge(files);
+  if (problems != nullptr) *problems = merger.problems();
+  return additions;
 }
 
 std::string_view without_bom(std::string_view text) noexcept {
@@ -57,15 +152,13 @@ std::string_view without_bom(std::string_view text) noexcept {
 }
 
 std::string first_alert(const std::string& output) {
-  std::string found;
-  each_line(output, [&found](std::string_view line) {
+  for (const std::string_view line : split(output, "\n")) {
     const std::size_t at = line.find(" : ");
-    if (found.empty() && line.starts_with(kAlert) && at != std::string_view::npos) {
-      found = line.substr(at + 3);
+    if (line.starts_with(kAlert) && at != std::string_view::npos) {
+      return std::string{line.substr(at + 3)};
     }
-  });
-  return found.empty() ? std::string{trim(std::string_view{output}.substr(0, output.find('\n')))}
-                       : found;
+  }
+  return std::string{trim(std::string_view{output}.substr(0, output.find('\n')))};
 }
 
 }  // namespace muster::edge

@@ -3,6 +3,7 @@
 #include <map>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "edge/core/config_text.hpp"
 
@@ -12,9 +13,17 @@ namespace muster::edge {
 /// lines for those sections; other `.cfg` files contain complete sections.
 using AdditionFiles = std::map<std::string, std::string>;
 
-/// Merges the files, each under a comment with its name. Accepts CRLF, a byte order mark, and the
-/// section's heading inside its file.
-Additions additions_of(const AdditionFiles& files);
+/// A line of an accepted file that does not do what it appears to do.
+struct LineProblem {
+  std::string file;
+  std::string what;  // follows the file name
+  friend bool operator==(const LineProblem&, const LineProblem&) = default;
+};
+
+/// Merges the files, each under a comment with its name. Accepts any line ending, a byte order
+/// mark, and section headings in any file. Lines that would break muster's sections or have no
+/// effect are omitted and added to `problems`, so that the other rules of their file stay in force.
+Additions additions_of(const AdditionFiles& files, std::vector<LineProblem>* problems = nullptr);
 
 /// Removes a leading byte order mark.
 std::string_view without_bom(std::string_view text) noexcept;

@@ -28,8 +28,8 @@ void add_route_prefixes(const Routes& routes, PathsByHost& out) {
 
 class Comparer {
  public:
-  Comparer(const MarathonLbConfig& marathon_lb, const Routes& local)
-      : marathon_lb_{marathon_lb}, muster_{local} {
+  Comparer(const MarathonLbConfig& marathon_lb, const Routes& local, const ClosedTest& is_closed)
+      : marathon_lb_{marathon_lb}, muster_{local}, is_closed_{is_closed} {
     for (const auto& [bind, port] : local.ports()) service_ports_.emplace(port, bind.port);
   }
 
@@ -59,6 +59,10 @@ class Comparer {
     return same ? std::string{marathon_lb} : name;
   }
 
+  std::string state_of(const AppPort& port, bool service_port) const {
+    return is_closed_ && is_closed_(port, service_port) ? ", closed" : "";
+  }
+
   void compare_request(const std::string& host, const std::string& path) {
     const Route* const marathon_lb = marathon_lb_.routes.find(host, path);
     const Route* const local = muster_.find(host, path);
@@ -68,7 +72,8 @@ class Comparer {
       found.marathon_lb_redirects = marathon_lb->to_https;
     }
     if (local != nullptr) {
-      found.muster_backend = name_of(local->to, found.marathon_lb_backend);
+      found.muster_backend =
+          name_of(local->to, found.marathon_lb_backend) + state_of(local->to, false);
       found.muster_redirects = local->to_https;
     }
     add(std::move(found));
@@ -84,7 +89,8 @@ class Comparer {
     const std::string name = marathon_lb == nullptr ? std::string{} : marathon_lb->app;
     const std::string address = bind.address ? bind.address->to_string() : std::string{};
     add({address + ':' + std::to_string(bind.port.number()), name,
-         local == nullptr ? std::string{} : name_of(*local, name), false, false});
+         local == nullptr ? std::string{} : name_of(*local, name) + state_of(*local, true), false,
+         false});
   }
 
   void add(Difference found) {
@@ -96,14 +102,16 @@ class Comparer {
 
   const MarathonLbConfig& marathon_lb_;
   const Routes& muster_;
+  const ClosedTest& is_closed_;
   std::map<AppPort, Port> service_ports_;
   std::vector<Difference> out_;
 };
 
 }  // namespace
 
-std::vector<Difference> compare(const MarathonLbConfig& marathon_lb, const Routes& local) {
-  return Comparer{marathon_lb, local}.compare();
+std::vector<Difference> compare(const MarathonLbConfig& marathon_lb, const Routes& local,
+                                const ClosedTest& is_closed) {
+  return Comparer{marathon_lb, local, is_closed}.compare();
 }
 
 }  // namespace muster::edge

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -17,8 +18,12 @@ struct Difference {
   friend auto operator<=>(const Difference&, const Difference&) = default;
 };
 
+/// Returns true if muster does not serve the app port: on its service port, or on its hosts.
+using ClosedTest = std::function<bool(const AppPort&, bool service_port)>;
+
 /// Returns the requests that muster and marathon-lb route or redirect differently, with one entry
-/// per path prefix.
-std::vector<Difference> compare(const MarathonLbConfig& marathon_lb, const Routes& local);
+/// per path prefix. A target that `is_closed` is followed by ", closed".
+std::vector<Difference> compare(const MarathonLbConfig& marathon_lb, const Routes& local,
+                                const ClosedTest& is_closed = {});
 
 }  // namespace muster::edge

@@ -57,6 +57,14 @@ bool has_directive(std::string_view lines, std::string_view first, std::string_v
   });
 }
 
+std::string without_directive(std::string_view lines, std::string_view directive) {
+  std::string out;
+  for (const std::string_view line : split(lines, "\n")) {
+    if (!has_directive(line, directive)) out.append(line).append("\n");
+  }
+  return out;
+}
+
 /// Without `maxconn`, HAProxy sizes its tables by the file descriptor limit, which is a billion in
 /// some containers. The cap is HAProxy 3.0's default.
 std::string descriptor_cap(const std::string& custom_global) {
@@ -87,7 +95,9 @@ std::string global_lines(const MainSettings& settings) {
 std::string defaults(const MainSettings& settings) {
   const std::string owners = settings.directory + '/' + std::string{kOwnersMap};
   const std::string app = "%[be_name,map_str(" + owners + ",-),field(1,|)]";
-  const std::string times = std::string{kTimeoutLines} + settings.additions.defaults;
+  // The operator's `mode` applies only to the operator's own sections.
+  const std::string times =
+      std::string{kTimeoutLines} + without_directive(settings.additions.defaults, "mode");
   // HAProxy warns about a log format if there is no log target.
   const std::string& custom = settings.additions.defaults;
   const bool logs = has_directive(custom, "log") && !has_directive(custom, "log-format") &&
@@ -165,31 +175,64 @@ struct Frontend {
   std::string routing;
 };
 
-std::string operator_rules(Frontend::Role role, const Additions& additions) {
-  switch (role) {
+/// Only one frontend can have a listener of http.cfg: the one for HTTPS if it uses TLS.
+std::string http_rules_for(std::string_view frontend, std::string_view rules) {
+  std::string out;
+  for (const std::string_view line : split(rules, "\n")) {
+    const auto owner = is_one_of(split(line), "ssl") ? kHttpsFrontend : kHttpFrontend;
+    if (frontend == owner || !has_directive(line, "bind")) out.append(line).append("\n");
+  }
+  return out;
+}
+
+std::string operator_rules(const Frontend& frontend, const Additions& additions) {
+  switch (frontend.role) {
     case Frontend::Role::http:
-      return additions.http;
+      return http_rules_for(frontend.name, additions.http);
     case Frontend::Role::tls_selector:
       return connection_rules(additions.http);
     case Frontend::Role::tls_inner:
-      return without_connection_rules(additions.http);
+      return http_rules_for(frontend.name, without_connection_rules(additions.http));
     case Frontend::Role::service_ports:
       return additions.tcp;
     case Frontend::Role::app_port:
       break;
   }
+  return without_directive(additions.tcp, "bind");
+}
+
+std::string self_test_response(const std::string& condition) {
+  return "  http-request set-log-level silent" + condition +
+         "  http-request return status 200 content-type text/plain string ok hdr " +
+         std::string{kSelfTestHeader} + " 1" + condition;
+}
+
+/// Returns the reserved route of the self-test. Its requests are exempt from the operator's
+/// `rules`, so they must never reach an app: a PROXY header can claim their source address.
+std::string self_test_lines(const Frontend& frontend, const std::string& rules) {
+  if (frontend.role == Frontend::Role::app_port) return {};
+  const std::string condition = " if { src " + std::string{kSelfTestSource} + " }\n";
+  const bool is_selector = frontend.role == Frontend::Role::tls_selector;
   std::string out;
-  for (const std::string_view line : split(additions.tcp, "\n")) {
-    if (!has_directive(line, "bind")) out.append(line).append("\n");
+  if (is_selector || has_directive(rules, "tcp-request")) {
+    // In the selector, this skips the SNI lookup, which leaves only the HTTPS frontend.
+    out += "  tcp-request connection accept" + condition + "  tcp-request session accept" +
+           condition + "  tcp-request content set-log-level silent" + condition +
+           "  tcp-request content accept" + condition;
   }
-  return out;
+  if (frontend.mode == Mode::http || has_directive(rules, "http-request")) {
+    out += self_test_response(condition);
+  }
+  const bool is_service_port = frontend.role == Frontend::Role::service_ports;
+  return is_service_port ? out + "  use_backend muster_self_test" + condition : out;
 }
 
 /// Writes every frontend, so that none can omit the operator's rules.
 std::string frontend_text(const Frontend& frontend, const MainSettings& settings) {
+  const std::string rules = operator_rules(frontend, settings.additions);
   return "\nfrontend " + frontend.name +
          (frontend.mode == Mode::http ? " from muster_http\n" : " from muster_tcp\n") +
-         frontend.prologue + operator_rules(frontend.role, settings.additions) + frontend.routing;
+         self_test_lines(frontend, rules) + frontend.prologue + rules + frontend.routing;
 }
 
 std::string bind_lines(const MainSettings& settings, const std::string& ports,
@@ -298,11 +341,12 @@ std::string sections(const MainSettings& settings) {
 
 std::string main_config_text(const MainSettings& settings, const ServicePorts& ports,
                              const std::string& frontend_rules) {
-  const std::string rest = global_lines(settings) + defaults(settings) +
-                           http_frontend(settings, ports, false, frontend_rules) +
-                           http_frontend(settings, ports, true, frontend_rules) +
-                           app_ids_frontend(settings, ports) + tcp_frontend(settings, ports) +
-                           maps_section(settings.directory) + sections(settings);
+  const std::string rest =
+      global_lines(settings) + defaults(settings) +
+      http_frontend(settings, ports, false, frontend_rules) +
+      http_frontend(settings, ports, true, frontend_rules) + app_ids_frontend(settings, ports) +
+      tcp_frontend(settings, ports) + "\nbackend muster_self_test from muster_http_backend\n" +
+      self_test_response("\n") + maps_section(settings.directory) + sections(settings);
   return std::string{kFileHeader} + "global\n" + std::string{kDescription} + digest(rest) + '\n' +
          rest;
 }

@@ -24,6 +24,10 @@ inline constexpr std::string_view kPortsMap = "ports.map";
 inline constexpr std::string_view kAppsMap = "apps.map";
 inline constexpr std::string_view kOwnersMap = "owners.map";
 
+/// The self-test connects from this loopback address. HAProxy responds itself, with this header.
+inline constexpr std::string_view kSelfTestSource = "127.61.42.1";
+inline constexpr std::string_view kSelfTestHeader = "x-muster-self-test";
+
 /// The operator's configuration: lines for muster's sections, and complete sections.
 struct Additions {
   std::string global;

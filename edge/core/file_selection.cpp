@@ -3,6 +3,8 @@
 #include <optional>
 #include <utility>
 
+#include "edge/core/rule_files.hpp"
+
 namespace muster::edge {
 namespace {
 
@@ -28,6 +30,7 @@ class FileSelector {
  private:
   void screen_files() {
     const auto add_previous = [this](const std::string& name, const std::string& text) {
+      if (text == kClosedRules) return;
       if (!previous_.contains(name) && checks_.screen(name, text).empty()) previous_[name] = text;
     };
     for (const auto& [name, text] : versions_.active) {
@@ -121,6 +124,28 @@ class FileSelector {
 
 FileSelection select_files(const FileVersions& versions, const FileChecks& checks) {
   return FileSelector{versions, checks}.run();
+}
+
+void enforce_access_rules(const FileVersions& versions, FileSelection& selection) {
+  for (const std::string name : kRuleFiles) {
+    const auto rejected = selection.rejected.find(name);
+    if (rejected == selection.rejected.end() || selection.active.contains(name)) continue;
+    const auto text_in = [&name](const AdditionFiles& files) {
+      return files.contains(name) ? files.at(name) : std::string{};
+    };
+    const auto has_real_rules = [&text_in](const AdditionFiles& files) {
+      return text_in(files) != kClosedRules && has_access_rules(text_in(files));
+    };
+    if (versions.haproxy_running && has_real_rules(versions.active) &&
+        has_real_rules(versions.loaded)) {
+      selection.reload_blocker = name;
+      rejected->second += "; the running HAProxy keeps its rules";
+    } else if (versions.unreadable.contains(name) || has_access_rules(text_in(versions.active)) ||
+               has_access_rules(text_in(versions.current))) {
+      selection.active.emplace(name, kClosedRules);
+    }
+  }
+  if (!selection.reload_blocker.empty()) selection.active = versions.active;
 }
 
 }  // namespace muster::edge

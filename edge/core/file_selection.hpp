@@ -1,7 +1,8 @@
 #pragma once
 
 // Decides which version of each file in edge.d takes effect. These files can contain access rules,
-// so an invalid edit never removes a file: its previous version stays in force.
+// so an invalid edit never removes a file: its previous version stays in force. If no version of
+// the access rules is usable, their ports are closed.
 
 #include <functional>
 #include <map>
@@ -17,6 +18,10 @@ struct FileVersions {
   std::map<std::string, std::string> unreadable;  // in edge.d, with the reason
   AdditionFiles active;                           // in the generated configuration
   AdditionFiles loaded;                           // in the last configuration that HAProxy loaded
+  std::map<std::string, std::string> references =
+      {};  // a version stamp for each file that they refer to
+  bool haproxy_running = false;
+  friend bool operator==(const FileVersions&, const FileVersions&) = default;
 };
 
 struct FileChecks {
@@ -30,9 +35,16 @@ struct FileSelection {
   AdditionFiles active;
   std::map<std::string, std::string> rejected;  // the reason, by file name
   bool validated = true;                        // false if `haproxy -c` could not be run
+  /// A rule file that is in force, but that HAProxy could not load again. It must not be reloaded.
+  std::string reload_blocker = {};
+  std::vector<LineProblem> line_problems = {};  // of the active files
 };
 
 /// Without validation, the active files stay as they are and new files are accepted provisionally.
 FileSelection select_files(const FileVersions& versions, const FileChecks& checks);
+
+/// Handles the access rules that `selection` has lost. If the running HAProxy has them, all files
+/// stay as they are. Otherwise kClosedRules replaces their file.
+void enforce_access_rules(const FileVersions& versions, FileSelection& selection);
 
 }  // namespace muster::edge

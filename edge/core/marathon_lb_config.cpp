@@ -67,12 +67,12 @@ class MarathonLbConfigReader {
       frontend_ = words[0] == "frontend" && words.size() > 1 ? words[1] : "";
       acls_.clear();
       bind_.reset();
+    } else if (words[0] == "bind" && words.size() > 1 && !frontend_.empty()) {
+      read_bind(words[1]);
     } else if (frontend_.empty() || frontend_ == "marathon_http_appid_in") {
       return;
     } else if (words[0] == "acl" && words.size() > 3) {
       add_test(words.subspan(2), acls_[words[1]]);
-    } else if (words[0] == "bind" && words.size() > 1) {
-      read_bind(words[1]);
     } else if (words[0] == "redirect" && words.size() > 2 && words[2] == "https") {
       redirects_.push_back(condition_of(words));
     } else if (words[0] == "use_backend" && words.size() > 1) {
@@ -85,6 +85,8 @@ class MarathonLbConfigReader {
     if (colon == std::string::npos) return;
     const auto port = Port::parse(std::string_view{where}.substr(colon + 1));
     if (port) bind_ = Bind{*port, IpAddress::parse(std::string_view{where}.substr(0, colon))};
+    if (port && frontend_.starts_with("marathon_http"))
+      out_.shared_frontends.emplace(frontend_, *port);
   }
 
   void read_rule(Words words) {

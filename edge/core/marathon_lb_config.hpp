@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,6 +15,8 @@ struct MarathonLbConfig {
   Routes routes;
   /// Backends whose rules come from a custom template and cannot be parsed.
   std::vector<std::string> unparsed_backends;
+  /// The ports of the frontends that serve several apps, by name, such as "marathon_http_in".
+  std::map<std::string, Port> shared_frontends;
 };
 
 /// Parses the responses to /_haproxy_getconfig (`config`) and /_haproxy_getvhostmap (`hosts`). The

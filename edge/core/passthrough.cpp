@@ -31,7 +31,8 @@ bool is_connection_rule(std::string_view line) {
 bool belongs_in_tcp_frontend(std::string_view line) {
   const auto words = split(line);
   return is_connection_rule(line) ||
-         (!words.empty() && (words[0] == "acl" || words[0] == "stick-table"));
+         (!words.empty() &&
+          (words[0] == "acl" || words[0] == "stick-table" || words[0] == "disabled"));
 }
 
 /// Returns true if the rule tests the client's address or its counters, directly or through an ACL.

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/text.hpp"
+
 namespace muster::edge {
 namespace {
 
@@ -12,12 +14,18 @@ std::string with_underscores(std::string_view text) {
   return out;
 }
 
-/// Returns marathon-lb's name for a server, or an empty string if the slot is empty.
-std::string server_name(const Slots& slots, std::string_view server) {
-  const auto index = slot_index(server);
-  if (!index || *index >= slots.size() || !slots[*index].endpoint) return {};
-  const Endpoint& at = *slots[*index].endpoint;
-  return with_underscores(at.address.to_string() + '_' + std::to_string(at.port.number()));
+/// Returns the row of a server. `values` starts with the comma after the server's name.
+std::string server_row(const StatsBackend& backend, const StatsBackend::Server& server,
+                       std::string values) {
+  constexpr int kColumnsBeforeStatus = 15;
+  std::size_t start = 1;
+  for (int i = 0; i < kColumnsBeforeStatus; ++i) start = values.find(',', start) + 1;
+  const std::string status = values.substr(start, values.find(',', start) - start);
+  if (status == "no check") values.replace(start, status.size(), "UP");
+  if (status == "MAINT" || status.empty()) {
+    values.replace(start, status.size(), server.draining ? "MAINT" : "DOWN");
+  }
+  return backend.name + ',' + server.name + values + '\n';
 }
 
 }  // namespace
@@ -27,27 +35,41 @@ std::string marathon_lb_name(std::string_view app, std::size_t port) {
   return with_underscores(app) + '_' + std::to_string(port);
 }
 
-std::string stats_csv(std::string_view response, const std::map<std::string, std::string>& names,
-                      const Backends& backends) {
+std::string marathon_lb_server_name(std::string_view host, const Endpoint& endpoint) {
+  const std::string address = endpoint.address.to_string();
+  const std::string prefix = host.empty() || host == address ? "" : std::string{host} + '_';
+  return with_underscores(prefix + address + '_' + std::to_string(endpoint.port.number()));
+}
+
+std::string stats_csv(std::string_view response, std::map<std::string, StatsBackend> backends) {
   std::string out;
-  while (!response.empty()) {
-    const std::string_view line = response.substr(0, response.find('\n'));
-    response.remove_prefix(std::min(line.size() + 1, response.size()));
+  for (const std::string_view line : split(response, "\n")) {
     const std::size_t first = line.find(',');
     const std::size_t second = line.find(',', first + 1);
     if (second == std::string_view::npos) continue;
-    const std::string backend{line.substr(0, first)};
-    std::string server{line.substr(first + 1, second - first - 1)};
-    const auto name = names.find(backend);
-    const auto slots = backends.find(backend);
+    const std::string_view server = line.substr(first + 1, second - first - 1);
+    const std::string values{line.substr(second)};
     if (line.starts_with('#') || server == "FRONTEND") {
       out.append(line).append("\n");
+      // Clients use the column names as identifiers.
+      const std::size_t dash = line.starts_with('#') ? out.find(",-,") : std::string::npos;
+      if (dash != std::string::npos) out.replace(dash + 1, 1, "separator");
       continue;
     }
-    if (name == names.end() || slots == backends.end()) continue;
-    if (server != "BACKEND") server = server_name(slots->second, server);
-    if (server.empty()) continue;
-    out.append(name->second).append(",").append(server).append(line.substr(second)).append("\n");
+    const auto found = backends.find(std::string{line.substr(0, first)});
+    if (found == backends.end()) continue;
+    StatsBackend& backend = found->second;
+    if (server == "BACKEND") {  // follows the servers, so the remaining instances have no slot
+      const std::string no_values(static_cast<std::size_t>(std::ranges::count(values, ',')), ',');
+      for (const auto& entry : backend.instances)
+        out += server_row(backend, entry.second, no_values);
+      out += backend.name + ",BACKEND" + values + '\n';
+      continue;
+    }
+    const auto slot = slot_index(server);
+    if (!slot || *slot >= backend.slots.size() || !backend.slots[*slot].endpoint) continue;
+    const auto instance = backend.instances.extract(*backend.slots[*slot].endpoint);
+    if (instance) out += server_row(backend, instance.mapped(), values);
   }
   return out;
 }

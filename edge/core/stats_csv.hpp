@@ -13,9 +13,24 @@ namespace muster::edge {
 /// or the port index if the service port is unknown.
 std::string marathon_lb_name(std::string_view app, std::size_t port);
 
-/// Converts `show stat` to marathon-lb's `/haproxy?stats;csv`, which names servers by address
-/// ("10_0_0_1_31000"). Omits unassigned backends and empty slots.
-std::string stats_csv(std::string_view response, const std::map<std::string, std::string>& names,
-                      const Backends& backends);
+/// Returns marathon-lb's name for a server: "agent1_10_0_0_1_31000". The name of its Mesos agent,
+/// `host`, is omitted if it is empty or the server's address.
+std::string marathon_lb_server_name(std::string_view host, const Endpoint& endpoint);
+
+/// The app port that owns a backend.
+struct StatsBackend {
+  struct Server {
+    std::string name;
+    bool draining = false;  // a newer version replaces it
+  };
+  std::string name;
+  Slots slots;
+  std::map<Endpoint, Server> instances;
+};
+
+/// Converts `show stat` to marathon-lb's `/haproxy?stats;csv`, as its zdd.py reads it. Each
+/// instance has one row, which is UP while it serves, MAINT while it drains, and otherwise DOWN.
+/// Omits the backends that are not in `backends`.
+std::string stats_csv(std::string_view response, std::map<std::string, StatsBackend> backends);
 
 }  // namespace muster::edge

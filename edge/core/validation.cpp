@@ -96,6 +96,21 @@ Rejections find_rejected_fragments(std::span<const ConfigFragment> fragments,
   return RejectionSearch{validator}.run(fragments);
 }
 
+std::map<std::string, std::string> ignored_lines(std::string_view config, std::string_view output) {
+  std::map<std::string, std::string> lines;
+  for (const std::string_view warning : split(output, "\n")) {
+    const std::size_t end = warning.find("] : ");  // of "parsing [/edge/try.cfg:7] : "
+    if (end == std::string_view::npos || warning.find(" ignored", end) == std::string_view::npos)
+      continue;
+    const std::size_t start = warning.rfind(':', end) + 1;
+    std::size_t number = parse_number<std::size_t>(warning.substr(start, end - start)).value_or(0);
+    std::string_view rest = config;
+    for (; number > 1; --number) rest.remove_prefix(rest.find('\n') + 1);
+    lines.emplace(trim(rest.substr(0, rest.find('\n'))), without_location(std::string{warning}));
+  }
+  return lines;
+}
+
 std::string validation_config_text(const MainSettings& settings,
                                    std::span<const ConfigFragment> fragments,
                                    const std::string& certificate) {

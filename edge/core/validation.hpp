@@ -49,6 +49,9 @@ struct Rejections {
 Rejections find_rejected_fragments(std::span<const ConfigFragment> fragments,
                                    const FragmentValidator& validator);
 
+/// Returns the lines of `config` that HAProxy ignores according to its `output`, with the reasons.
+std::map<std::string, std::string> ignored_lines(std::string_view config, std::string_view output);
+
 /// Returns a configuration with only these fragments, for `haproxy -c` in the daemon's sandbox. It
 /// uses the file `certificate` instead of private keys, and omits regular expressions, which need
 /// writable and executable memory.

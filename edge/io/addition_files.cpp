@@ -1,9 +1,13 @@
 #include "edge/io/addition_files.hpp"
 
+#include <filesystem>
+#include <sys/stat.h>
 #include <utility>
 
 #include "base/io/state_file.hpp"
+#include "base/text.hpp"
 #include "edge/core/listeners.hpp"
+#include "edge/core/rule_files.hpp"
 #include "edge/io/haproxy_client.hpp"
 #include "edge/io/port_probe.hpp"
 #include "edge/io/validate_config.hpp"
@@ -41,9 +45,15 @@ std::string screen_file(const std::string& name, const std::string& text,
   return reason.empty() ? unavailable_listener(text, context) : reason;
 }
 
-}  // namespace
+/// Includes the change time, because a change of permissions can repair or break a file too.
+std::string version_stamp(const std::string& path) {
+  struct stat status {};
+  if (::stat(path.c_str(), &status) != 0) return {};
+  return std::to_string(status.st_ino) + ' ' + std::to_string(status.st_ctim.tv_sec) + '.' +
+         std::to_string(status.st_ctim.tv_nsec);
+}
 
-void read_additions(const fs::path& directory, FileVersions& versions) {
+void read_directory(const fs::path& directory, FileVersions& versions) {
   versions.current.clear();
   versions.unreadable.clear();
   std::error_code error;
@@ -51,6 +61,11 @@ void read_additions(const fs::path& directory, FileVersions& versions) {
        entry.increment(error)) {
     std::error_code ignored;
     const std::string name = entry->path().filename().string();
+    const std::string lower = ascii_lower(name);
+    if (!name.ends_with(".cfg") &&
+        (lower.ends_with(".cfg") || lower.ends_with(".conf") || lower.ends_with(".cfg.txt"))) {
+      versions.unreadable[name] = "its name must end with .cfg";
+    }
     if (entry->path().extension() != ".cfg" || entry->is_directory(ignored)) continue;
     const auto bytes = entry->is_other(ignored)
                            ? make_error_code(boost::system::errc::invalid_argument)
@@ -62,13 +77,41 @@ void read_additions(const fs::path& directory, FileVersions& versions) {
     }
   }
   if (!error || error == std::errc::no_such_file_or_directory) return;
+  const std::string reason = "its directory cannot be read: " + error.message();
   for (const auto& [name, text] : versions.active) {
-    if (versions.current.contains(name)) continue;
-    versions.unreadable[name] = "its directory cannot be read: " + error.message();
+    if (!versions.current.contains(name)) versions.unreadable[name] = reason;
   }
+  if (!versions.active.empty() || !fs::is_directory(directory, error)) return;
+  for (const char* name : kRuleFiles) versions.unreadable[name] = reason;  // they may exist
 }
 
-FileSelection select_additions(FileVersions versions, const SelectionContext& context) {
+ValidationResult validate_files(const AdditionFiles& files, const SelectionContext& context,
+                                std::map<std::string, std::string>* ignored = nullptr) {
+  MainSettings settings = context.options.settings;
+  settings.additions = additions_of(files);
+  return validate_config(std::move(settings), {}, ignored);
+}
+
+/// HAProxy only warns about a setting in the wrong kind of section.
+std::vector<LineProblem> find_line_problems(const AdditionFiles& files,
+                                            const SelectionContext& context) {
+  std::vector<LineProblem> problems;
+  const Additions additions = additions_of(files, &problems);
+  if (additions.http.empty() && additions.tcp.empty()) return problems;
+  std::map<std::string, std::string> ignored;
+  (void)validate_files(files, context, &ignored);
+  for (const char* name : kRuleFiles) {
+    for (const auto& [line, reason] : ignored) {
+      if (!files.contains(name) || files.at(name).find(line) == std::string::npos) continue;
+      problems.push_back({name, "has the line `" + line +
+                                    "`, which has no effect: " + std::string{trim(reason, ". ")} +
+                                    "; move settings for backends to defaults.cfg"});
+    }
+  }
+  return problems;
+}
+
+FileSelection select_versions(FileVersions versions, const SelectionContext& context) {
   if (versions.current.empty() && versions.active.empty()) return {{}, versions.unreadable, true};
   // A withheld file is rolled back like an edit, so it stays if another file depends on it.
   AdditionFiles withheld;
@@ -85,13 +128,42 @@ FileSelection select_additions(FileVersions versions, const SelectionContext& co
   const auto screen = [&](const std::string& name, const std::string& text) {
     return screen_file(name, text, context);
   };
-  const auto validate = [&](const AdditionFiles& files) {
-    MainSettings settings = context.options.settings;
-    settings.additions = additions_of(files);
-    return validate_config(std::move(settings), {});
-  };
+  const auto validate = [&](const AdditionFiles& files) { return validate_files(files, context); };
   FileSelection selection = select_files(versions, {screen, validate});
   for (const auto& [name, text] : withheld) selection.rejected[name] = kWithheldReason;
+  return selection;
+}
+
+}  // namespace
+
+void read_additions(const EdgeOptions& options, FileVersions& versions) {
+  read_directory(options.additions, versions);
+  versions.haproxy_running =
+      !has_no_listener(options.settings.stats_socket) || !has_no_listener(options.master_socket);
+  versions.references.clear();
+  for (const AdditionFiles* files : {&versions.current, &versions.active, &versions.loaded}) {
+    for (const auto& [name, text] : *files) {
+      for (const std::string& path : referenced_files(text)) {
+        versions.references[path] = version_stamp(path);
+      }
+    }
+  }
+}
+
+std::string references_comment(const FileVersions& versions) {
+  std::string stamps;
+  for (const auto& [name, text] : versions.active) {
+    for (const std::string& path : referenced_files(text)) {
+      if (versions.references.contains(path)) stamps += versions.references.at(path) + '\n';
+    }
+  }
+  return stamps.empty() ? stamps : "  # Referenced files: " + digest(stamps) + '\n';
+}
+
+FileSelection select_additions(const FileVersions& versions, const SelectionContext& context) {
+  FileSelection selection = select_versions(versions, context);
+  enforce_access_rules(versions, selection);
+  selection.line_problems = find_line_problems(selection.active, context);
   return selection;
 }
 

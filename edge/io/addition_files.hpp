@@ -3,7 +3,6 @@
 // Reads and validates the operator's files in edge.d. These functions block, so call them on the
 // disk thread.
 
-#include <filesystem>
 #include <set>
 
 #include "edge/core/culprit_search.hpp"
@@ -19,10 +18,14 @@ struct SelectionContext {
   std::set<Port> haproxy_ports;
 };
 
-/// Sets `current` and `unreadable`. A read error is not a deletion.
-void read_additions(const std::filesystem::path& directory, FileVersions& versions);
+/// Updates all members except `active` and `loaded`. A read error is not a deletion.
+void read_additions(const EdgeOptions& options, FileVersions& versions);
+
+/// Returns a comment that changes with the files that the active files refer to. In the
+/// configuration, it causes the reload that such a change needs.
+std::string references_comment(const FileVersions& versions);
 
 /// Selects the file versions that HAProxy can load.
-FileSelection select_additions(FileVersions versions, const SelectionContext& context);
+FileSelection select_additions(const FileVersions& versions, const SelectionContext& context);
 
 }  // namespace muster::edge

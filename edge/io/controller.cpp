@@ -369,12 +369,9 @@ void Edge::Controller::check_settings() {
     std::error_code error;
     const bool tls = std::filesystem::file_size(context.options.crt_list, error) > 0 && !error;
     FileVersions versions = previous;
-    read_additions(context.options.additions, versions);
+    read_additions(context.options, versions);
     std::optional<FileSelection> selection;
-    if (forced || versions.current != previous.current ||
-        versions.unreadable != previous.unreadable) {
-      selection = select_additions(versions, context);
-    }
+    if (forced || versions != previous) selection = select_additions(versions, context);
     asio::post(control_, [this, tls, generation, versions = std::move(versions),
                           selection = std::move(selection)]() mutable {
       change_proxy([this, tls, generation, versions = std::move(versions),
@@ -396,18 +393,29 @@ void Edge::Controller::apply_settings(bool tls, FileVersions versions,
   next_settings_check_ = now + options_.settings_check_interval;
   additions_.current = std::move(versions.current);
   additions_.unreadable = std::move(versions.unreadable);
+  additions_.haproxy_running = versions.haproxy_running;
+  const std::string references_before = references_comment(additions_);
+  additions_.references = std::move(versions.references);
   MainSettings settings = proxy_.settings();
   settings.crt_list = tls ? options_.crt_list : std::string{};
   if (selection) {
     next_file_retry_ =
         selection->rejected.empty() ? TimePoint::max() : now + options_.rejected_retry_interval;
     if (!selection->validated) next_file_retry_ = now;
-    if (selection->active != additions_.active) {
+    if (selection->active != additions_.active ||
+        selection->reload_blocker != status_.reload_blocker ||
+        references_comment(additions_) != references_before) {
       additions_.active = std::move(selection->active);
+      status_.reload_blocker = std::move(selection->reload_blocker);
       valid_sections_.clear();
       recovery_.record_changed_files();
     }
     settings.additions = additions_of(additions_.active);
+    settings.additions.global += references_comment(additions_);
+    status_.line_problems = std::move(selection->line_problems);
+    for (const auto& [file, what] : status_.line_problems) {
+      log_once_.warn("edge: " + options_.additions + '/' + file + ' ' + what);
+    }
     settings.node_listeners = options_.settings.node_listeners;
     for (const auto& [name, text] : additions_.active) {
       for (NodeListener& listener : read_listeners(text, name)) {
@@ -611,7 +619,7 @@ asio::awaitable<void> Edge::Controller::reload_if_due() {
     co_await find_idle_slots();
   }
   if (!schedule_.is_due(now, files_as_of_) || writing_ || recovery_.has_failure() ||
-      !status_.disk_error.empty()) {
+      !status_.disk_error.empty() || !status_.reload_blocker.empty()) {
     co_return;
   }
   // A reload from incomplete files would succeed, and drop apps.

@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "edge/core/rule_files.hpp"
 #include "edge/io/controller.hpp"
 
 namespace muster::edge {
@@ -70,6 +71,26 @@ void Edge::set_certificate_files(std::set<std::string> files) {
     proxy.set_settings(std::move(settings));
   });
   controller_->timer_.cancel();
+}
+
+// After a repair, the ports stay closed until HAProxy has loaded the rules.
+std::set<std::string> Edge::closed_rule_files() const {
+  std::set<std::string> names;
+  for (const auto* files : {&controller_->additions_.active, &controller_->additions_.loaded}) {
+    for (const auto& [name, text] : *files) {
+      if (text == kClosedRules) names.insert(name);
+    }
+  }
+  return names;
+}
+
+std::set<Port> Edge::open_ports() const {
+  const std::set<std::string> closed = closed_rule_files();
+  std::set<Port> ports = proxy().open_ports();
+  std::erase_if(ports, [&](Port port) {
+    return closed.contains(proxy().settings().is_ingress_port(port) ? "http.cfg" : "tcp.cfg");
+  });
+  return ports;
 }
 
 std::vector<Port> Edge::unavailable_http_ports() const {

@@ -75,12 +75,20 @@ class Edge {
     TimePoint last_reload{};
     std::map<Bind, std::string> unavailable_binds;      // with the reason
     std::map<std::string, std::string> rejected_files;  // in edge.d, with the reason
+    std::vector<LineProblem> line_problems;             // in the other files
+    std::string reload_blocker;                         // see FileSelection
   };
   const Status& status() const noexcept;
   /// Returns the HTTP and HTTPS ports that HAProxy cannot open.
   std::vector<Port> unavailable_http_ports() const;
   /// Returns true if this node can serve clients.
-  bool is_ready() const { return status().responsive && unavailable_http_ports().empty(); }
+  bool is_ready() const {
+    return status().responsive && unavailable_http_ports().empty() && closed_rule_files().empty();
+  }
+  /// Returns the rule files whose ports are closed, because their access rules cannot be loaded.
+  std::set<std::string> closed_rule_files() const;
+  /// Returns Proxy::open_ports() without the ports of closed_rule_files().
+  std::set<Port> open_ports() const;
   const Apps& apps() const noexcept;
   const Proxy& proxy() const noexcept;
   /// Returns HAProxy's statistics by app. The counter is thread-safe.

@@ -1,5 +1,6 @@
 """TLS termination, ACME challenges, and the comparison with marathon-lb, on a cluster with a real HAProxy on node 1."""
 
+import json
 import subprocess
 import sys
 
@@ -166,6 +167,19 @@ def test_compare_reports_a_host_that_routes_to_another_app(cluster, marathon_lb_
     marathon_lb_config.write_text(MARATHON_LB_CONFIG.replace("use_backend web_10001 if", "use_backend shop_10002 if"))
     done = cluster.muster(1, "edge", "compare", f"http://{MARATHON_LB}/")
     assert done.returncode == PROBLEM and all(word in done.stdout for word in (HOST, "shop_10002", "web_10001")), done
+
+
+def test_compare_reports_a_service_port_that_muster_has_closed(cluster, marathon_lb_config):
+    labels = {"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "31500"}  # in edge.reserved_ports
+    definition = json.dumps({"id": "/fixed", "cmd": "sleep 600", "portDefinitions": [{"port": 0}], "labels": labels})
+    marathon_lb_config.write_text(MARATHON_LB_CONFIG + "\nfrontend fixed_31500\n  bind *:31500\n  use_backend fixed_31500\n")
+    cluster.run(1, "curl", "-sf", "--json", definition, "http://10.66.0.250:8080/v2/apps", check=True)
+    try:
+        wait_until(lambda: any(app["service_port_error"] for app in cluster.get(1, "/v1/edge")["apps"]), "the port is closed")
+        done = cluster.muster(1, "edge", "compare", f"http://{MARATHON_LB}")
+        assert done.returncode == PROBLEM and line_mentions(done.stdout, ":31500", "closed"), done
+    finally:
+        cluster.dev("remove", "/fixed")
 
 
 def test_compare_fails_if_marathon_lb_is_unreachable(cluster):

@@ -261,6 +261,7 @@ def ingress_without_haproxy(api):
     wait_until(lambda: api.fetch("/_haproxy_health_check", server=HEALTH_PORT).status == 503, "the health check fails")
     api.expect(503, "/_haproxy_health_check", server=HEALTH_PORT)
     api.expect(503, "/haproxy?stats;csv", server=HEALTH_PORT)
+    api.expect(503, "/_haproxy_getpids", server=HEALTH_PORT)
     api.expect(200, "/v1/edge")
 
 
@@ -296,6 +297,7 @@ def successful_requests(api):
         api.expect(200, target, server=MESOS_DNS_PORT)
     api.expect(200, "/_haproxy_health_check", server=HEALTH_PORT)
     api.expect(200, "/haproxy?stats;csv", server=HEALTH_PORT)
+    api.expect(200, "/_haproxy_getpids", server=HEALTH_PORT)
 
 
 def blocking_queries(api):
