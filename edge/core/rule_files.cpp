@@ -86,7 +86,10 @@ std::set<std::string> referenced_files(std::string_view text) {
   std::set<std::string> files;
   for (const std::string_view line : split(text, "\r\n")) {
     const std::vector<std::string> words = line_words(line);
-    if (words.size() == 3 && words[0] == "errorfile") files.insert(words[2]);
+    if (words.size() == 3 && words[0] == "errorfile") {
+      files.insert(words[2]);
+      continue;
+    }
     std::string_view previous;
     for (const std::string& word : words) {
       if (is_one_of(kFileOptions, previous)) files.insert(word);
