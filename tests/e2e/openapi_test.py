@@ -192,7 +192,7 @@ class Api:
         return response
 
     def start_haproxy(self):
-        """Starts HAProxy on node 1 with one valid and one invalid certificate, unless it is running."""
+        """Starts HAProxy on node 1 with a valid, an invalid and an unused certificate file, unless it is running."""
         if self.haproxy:
             return
         self.haproxy = contextlib.ExitStack()
@@ -200,11 +200,12 @@ class Api:
         directory = self.cluster.directory / "certificates"
         directory.mkdir(exist_ok=True)
         (directory / "invalid.pem").write_text("not a certificate\n")
+        (directory / "valid.pem.bak").touch()
         (directory / "valid.pem").write_text(run(
             "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", 90,
             "-subj", f"/CN={HOST}", "-addext", f"subjectAltName=DNS:{HOST}", "-keyout", "-", check=True).stdout)
         self.cluster.run(1, program("muster-edge-certs"), directory, CERTIFICATES, f"{SOCKETS}/master.sock")
-        wait_until(lambda: all(self.cluster.get(1, "/v1/edge")["certificates"].values()), "the daemon lists both certificates")
+        wait_until(lambda: all(self.cluster.get(1, "/v1/edge")["certificates"].values()), "the daemon lists all three files")
         wait_until(lambda: self.fetch("/", "-H", f"Host: {HOST}", node=2, server=EDGE).status == 200, "the ingress routes a request")
 
     def stop_haproxy(self):
