@@ -21,9 +21,10 @@ using Apps = std::vector<AppSummary>;
 /// A label that muster has read.
 struct AppLabel {
   std::string name;
-  std::string value;  // empty if it may be a secret
+  std::string value;    // empty if it may be a secret
+  bool hidden = false;  // the value is omitted for that reason
 };
-BOOST_DESCRIBE_STRUCT(AppLabel, (), (name, value))
+BOOST_DESCRIBE_STRUCT(AppLabel, (), (name, value, hidden))
 
 struct AppDnsName {
   std::string name;

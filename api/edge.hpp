@@ -96,7 +96,7 @@ struct EdgeApp {
   std::string certificate;
   std::string bind_address;
   std::optional<std::uint64_t> canary_percent;
-  bool standby = false;  // the app has not served yet, or is suspended
+  bool standby = false;  // no instance is usable
   bool tls_passthrough = false;
   Strings server_options;
   std::string backend;
@@ -122,6 +122,23 @@ BOOST_DESCRIBE_STRUCT(EdgeApp, (),
                        sessions, open_sessions, responses, connect_errors, retries, routes, usable,
                        status))
 
+/// What the ingress does with one request.
+struct RouteLookup {
+  std::string app;  // empty if no app has a matching route
+  std::uint64_t port = 0;
+  bool ambiguous_path = false;  // the request gets status 400
+  std::string reserved_domain;  // keeps the routes of other groups from matching
+  std::string reserved_for;     // the group that owns this domain
+  bool redirect_to_https = false;
+  std::string root_redirect;
+  std::string password_app;  // another app whose AUTH applies
+  std::string canary_app;
+  std::uint64_t canary_port = 0;
+};
+BOOST_DESCRIBE_STRUCT(RouteLookup, (),
+                      (app, port, ambiguous_path, reserved_domain, reserved_for, redirect_to_https,
+                       root_redirect, password_app, canary_app, canary_port))
+
 struct Edge {
   HaproxyStatus haproxy;
   Certificates certificates;
@@ -129,7 +146,9 @@ struct Edge {
   std::vector<RouteOverride> overrides;
   std::vector<EdgeProblem> problems;
   std::vector<EdgeApp> apps;
+  Omittable<RouteLookup> lookup = {};  // for the parameters `port`, `host` and `path`
 };
-BOOST_DESCRIBE_STRUCT(Edge, (), (haproxy, certificates, shadowed, overrides, problems, apps))
+BOOST_DESCRIBE_STRUCT(Edge, (),
+                      (haproxy, certificates, shadowed, overrides, problems, apps, lookup))
 
 }  // namespace muster::api

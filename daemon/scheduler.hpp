@@ -7,6 +7,8 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "base/app_name.hpp"
 #include "base/task.hpp"
@@ -32,6 +34,10 @@ class Scheduler {
                                       const std::string& id) const = 0;
   /// Returns true if the app is known to be scaled to zero instances.
   virtual bool is_suspended(const FrameworkId& framework, const std::string& id) const = 0;
+  /// Returns all such apps. The definitions are valid until the next update.
+  virtual std::vector<std::pair<FrameworkId, const MarathonApp*>> suspended_apps() const = 0;
+  /// Returns true if find_app() knows the apps of this framework.
+  virtual bool has_app_list(const FrameworkId& framework) const = 0;
   /// Returns the reason for each task that the scheduler's checks exclude from new connections.
   virtual std::map<TaskKey, std::string> health_reasons() const = 0;
   /// Returns the total number of instances that the apps of these tasks should have, if known.

@@ -344,6 +344,18 @@ paths:
       tags: [State]
       summary: Read the ingress state
       parameters:
+        - name: port
+          in: query
+          description: Adds `lookup` for a request to this port of the edge node.
+          schema: {type: integer}
+        - name: host
+          in: query
+          description: Host name of that request.
+          schema: {type: string}
+        - name: path
+          in: query
+          description: Path of that request, as the client sends it.
+          schema: {type: string}
         - $ref: "#/components/parameters/index"
         - $ref: "#/components/parameters/wait"
       responses:
@@ -1875,6 +1887,9 @@ components:
         value:
           description: Value; empty if it may contain a secret.
           type: string
+        hidden:
+          description: True if the value is omitted for that reason.
+          type: boolean
 
     AppDnsName:
       description: A DNS name of an app.
@@ -2205,6 +2220,43 @@ components:
           description: One entry for each exposed port of an app.
           type: array
           items: {$ref: "#/components/schemas/EdgeApp"}
+        lookup: {$ref: "#/components/schemas/RouteLookup"}
+
+    RouteLookup:
+      description: What the ingress does with one request. Present only with the parameter `port`.
+      type: object
+      required: [app, port, ambiguous_path, reserved_domain, reserved_for, redirect_to_https, root_redirect, password_app, canary_app, canary_port]
+      properties:
+        app:
+          description: App that has the matching route, or empty.
+          type: string
+        port:
+          description: Index of the app's port.
+          type: integer
+        ambiguous_path:
+          description: True if the request gets status 400 because of its path.
+          type: boolean
+        reserved_domain:
+          description: Entry of `edge.domains` that leaves the request without a route, or empty.
+          type: string
+        reserved_for:
+          description: Marathon group that owns this domain.
+          type: string
+        redirect_to_https:
+          description: True if the route redirects HTTP requests to HTTPS.
+          type: boolean
+        root_redirect:
+          description: Redirect target for `/`, or empty.
+          type: string
+        password_app:
+          description: Another app whose `AUTH` applies to the request, or empty.
+          type: string
+        canary_app:
+          description: The route's canary, or empty.
+          type: string
+        canary_port:
+          description: Index of the canary's port.
+          type: integer
 
     EdgeApp:
       description: An app's port that an edge node exposes.
@@ -2260,7 +2312,7 @@ components:
           description: Share of another app's requests that this port receives; null unless it is a canary.
           type: [integer, "null"]
         standby:
-          description: True if the app has not served yet, or is suspended. It then yields to an app with the same route.
+          description: True if no instance is usable. The port then yields to an app with the same route, unless that app has weaker access rules.
           type: boolean
         tls_passthrough:
           description: True if TLS connections are forwarded to the app undecrypted.
@@ -2295,14 +2347,14 @@ components:
                 description: IP address and port.
                 type: string
               state:
-                description: "`in` receives requests; `rests` was replaced by a newer version; `unfit` is not running or not healthy; `host down` is on an unreachable host; `agent unreachable` is on a Mesos agent that the master cannot reach; `drained` and `replaced` (also for a superseded task) reflect the task's `exclusion`."
+                description: "`in` receives requests; `rests` was replaced by a newer version; `unfit` is not running, not healthy, or does not accept connections from this node; `host down` is on an unreachable host; `agent unreachable` is on a Mesos agent that the master cannot reach; `drained` and `replaced` (also for a superseded task) reflect the task's `exclusion`."
                 type: string
                 enum: [in, rests, unfit, host down, agent unreachable, drained, replaced]
               reason:
                 description: A [reason code](runbook.md#reason-codes).
                 type: string
               last_resort:
-                description: True if the instance receives requests although its host is unreachable.
+                description: True if the instance receives requests only because no other instance is usable.
                 type: boolean
               task:
                 description: Task ID.

@@ -22,7 +22,10 @@ edge::PortRules rules_of(const api::EdgeApp& app) {
   rules.redirect_to_https = app.redirect_to_https;
   rules.root_redirect = app.root_redirect;
   if (app.canary_percent) rules.canary_percent = static_cast<unsigned>(*app.canary_percent);
-  rules.standby = app.standby;
+  if (app.standby) {
+    rules.availability =
+        count_serving(app) > 0 ? edge::Availability::last_resort : edge::Availability::none;
+  }
   rules.dedicated.tls_passthrough = app.tls_passthrough;
   rules.dedicated.bind_address = IpAddress::parse(app.bind_address);
   return rules;

@@ -57,9 +57,11 @@ void report_app(const api::App& app, TraceReport& report) {
   for (const api::Diagnosis& finding : app.findings) report.add_diagnosis("app", app.app, finding);
   for (const api::AppLabel& label : app.labels) {
     report.add(Verdict::unknown, "label",
-               label.name + (label.value.empty() ? " (value not shown)" : ": " + label.value));
+               label.name + (label.hidden          ? " (value not shown)"
+                             : label.value.empty() ? " (empty)"
+                                                   : ": " + label.value));
   }
-  if (app.labels.empty()) {
+  if (app.labels.empty() && app.status.reason != "label_warning") {
     report.add(Verdict::unknown, "label",
                "the app has no valid muster label; for a VIP, add a label such as VIP_0: /web:80 "
                "to one of its ports");

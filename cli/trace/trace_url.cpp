@@ -28,38 +28,35 @@ constexpr unsigned kGatewayTimeout = 504;
 struct RouteMatch {
   bool by_host = false;  // otherwise by service port
   bool tls = false;      // the port expects TLS
-  std::optional<edge::Route> route;
+  api::RouteLookup route;
   std::string replaced_app;  // has no instances, so its canary receives all requests
+  std::optional<std::uint64_t> canary_percent;
 };
 
-std::optional<edge::Route> find_route(const edge::Routes& routes, const Url& url, bool by_host) {
-  if (by_host) {
-    const edge::Route* const found = routes.find(url.host, url.path);
-    return found == nullptr ? std::nullopt : std::optional{*found};
-  }
-  for (const auto& [bind, to] : routes.ports()) {
-    if (bind.port == url.port) return edge::Route{to, false, {}, {}};
-  }
-  return std::nullopt;
-}
-
+/// Adds HAProxy's choice between an app and its canary to the daemon's lookup.
 RouteMatch match_route(const api::Edge& ingress, const Url& url) {
   RouteMatch match;
   match.tls = ingress.haproxy.https_port == url.port.number();
   match.by_host = match.tls || ingress.haproxy.http_port == url.port.number();
-  match.route = find_route(routes_of(ingress), url, match.by_host);
-  if (!match.route || !match.route->canary) return match;
-  const edge::Canary canary = *std::exchange(match.route->canary, std::nullopt);
-  const auto serves = [&ingress](const edge::AppPort& port) {
-    return count_serving(*find_app(ingress, port)) > 0;
-  };
-  if (!serves(canary.to)) return match;
-  if (serves(match.route->to)) {
-    match.route->canary = canary;
+  api::RouteLookup& route = match.route = *ingress.lookup;
+  const api::EdgeApp* const main = find_app(ingress, {route.app, route.port});
+  const api::EdgeApp* const canary = find_app(ingress, {route.canary_app, route.canary_port});
+  if (main == nullptr || canary == nullptr || count_serving(*canary) == 0) return match;
+  if (count_serving(*main) > 0) {
+    match.canary_percent = canary->canary_percent;
   } else {
-    match.replaced_app = std::exchange(match.route->to, canary.to).app;
+    match.replaced_app = std::exchange(route.app, route.canary_app);
+    route.port = route.canary_port;
   }
   return match;
+}
+
+std::string explain_ambiguous_path(const Url& url) {
+  return "the ingress rejects the path " + url.path +
+         " with HTTP 400, because an app could read it as the path of another route; remove `.` "
+         "and "
+         "`..` segments, repeated slashes, backslashes and needless escapes, and write a percent "
+         "sign as %25";
 }
 
 /// Returns a configured host that resembles `host`, or an empty string.
@@ -98,6 +95,12 @@ std::string explain_missing_route(const api::Edge& ingress, const Url& url, bool
     label_errors.push_back(printable(problem.app + ": " + problem.label + ' ' + problem.what));
   }
   if (!label_errors.empty()) return no_route + ": " + join(label_errors, "; ");
+  if (const api::RouteLookup& route = *ingress.lookup; !route.reserved_domain.empty()) {
+    return no_route + ": edge.domains reserves " + route.reserved_domain + " for the group " +
+           route.reserved_for +
+           ", so routes for any host and wildcards outside that domain do not apply; add the route "
+           "to an app in that group";
+  }
   std::vector<std::string> hosts;
   std::vector<std::string> routes;
   for (const api::EdgeApp& app : ingress.apps) {
@@ -194,6 +197,10 @@ class UrlTracer {
     const std::string state = haproxy.answers ? haproxy.version + " is running" : "not responding";
     report_.check(haproxy.answers && haproxy.last_error.empty(), "haproxy",
                   with_error(state, haproxy.last_error));
+    if (match_.route.ambiguous_path) {
+      report_.add(Verdict::bad, "rule", explain_ambiguous_path(url_));
+      return report_.finish();
+    }
     check_rule();
     check_scheme();
     check_instances();
@@ -202,13 +209,13 @@ class UrlTracer {
 
  private:
   void check_rule() {
-    const auto& current = match_.route;
+    const api::RouteLookup& route = match_.route;
     report_.add(Verdict::good, "rule",
                 describe_rule(app_, url_, match_.by_host) + " routes to " + app_.app);
-    if (current->canary) {
+    if (match_.canary_percent) {
       report_.add(Verdict::good, "rule",
-                  std::to_string(current->canary->percent) + "% of the requests go to the canary " +
-                      current->canary->to.app);
+                  std::to_string(*match_.canary_percent) + "% of the requests go to the canary " +
+                      route.canary_app);
     }
     if (!match_.replaced_app.empty()) {
       report_.add(Verdict::unknown, "rule",
@@ -217,9 +224,15 @@ class UrlTracer {
     for (const api::EdgeApp& other : ingress_.apps) {
       if (other.status.reason != "route_shadowed" || !claims_same_route(other)) continue;
       report_.add_diagnosis("conflict", other.app, other.status);
+      if (!app_.standby) continue;
+      report_.add(Verdict::unknown, "conflict",
+                  other.app +
+                      " takes over only an identical route, and only if its access rules are as "
+                      "strict as those of " +
+                      app_.app);
     }
-    if (current->guard) {
-      report_.add(Verdict::good, "rule", "requires the password of " + current->guard->app);
+    if (!route.password_app.empty()) {
+      report_.add(Verdict::good, "rule", "requires the password of " + route.password_app);
     }
     for (const api::EdgeProblem& problem : ingress_.problems) {
       if (problem.app != app_.app) continue;
@@ -255,7 +268,7 @@ class UrlTracer {
 
   /// Checks the scheme, redirects, certificate and response.
   void check_scheme() {
-    const edge::Route& route = *match_.route;
+    const api::RouteLookup& route = match_.route;
     const bool tls =
         match_.by_host ? match_.tls : !app_.certificate.empty() || app_.tls_passthrough;
     if (url_.https != tls) {
@@ -263,7 +276,7 @@ class UrlTracer {
                          "port " + std::to_string(url_.port.number()) +
                              (tls ? " accepts only HTTPS" : " accepts only plain HTTP"));
     }
-    const bool redirected = route.to_https && !tls;
+    const bool redirected = route.redirect_to_https && !tls;
     if (redirected) {
       report_.add(Verdict::good, "redirect",
                   "clients are redirected to https://" + url_.host + url_.target);
@@ -296,7 +309,7 @@ class UrlTracer {
     };
     const PeerCertificate& certificate = probe.certificate;
     const bool is_placeholder = !certificate.expiry_date.empty() && certificate.hosts.empty();
-    if (match_.route->to_https &&
+    if (match_.route.redirect_to_https &&
         (is_placeholder || probe.error.find("refused") != std::string::npos)) {
       return report_.add(
           Verdict::bad, "tls",
@@ -401,11 +414,16 @@ class UrlTracer {
 int trace_url(const Target& target, const std::string& text) {
   const auto url = parse_url(text);
   if (!url) return complain("expected a URL like https://www.example.org/api", kUsage);
-  const auto response = ask_daemon(target, "/v1/edge");
+  const auto response =
+      ask_daemon(target, "/v1/edge?port=" + std::to_string(url->port.number()) +
+                             "&host=" + escaped(url->host) + "&path=" + escaped(url->path));
   if (!response) return report_edge_error(target, response.error());
   const auto ingress = api::from_json<api::Edge>(*response);
+  if (!ingress.lookup.has_value()) {
+    return complain("the daemon is older than this command, and cannot look up a URL; restart it");
+  }
   const RouteMatch match = match_route(ingress, *url);
-  const api::EdgeApp* const app = match.route ? find_app(ingress, match.route->to) : nullptr;
+  const api::EdgeApp* const app = find_app(ingress, {match.route.app, match.route.port});
   if (app != nullptr) return UrlTracer{target, ingress, *app, *url, match}.run();
   const std::string not_ready = not_known_yet(target);
   if (!not_ready.empty()) return complain(not_ready);

@@ -38,7 +38,10 @@ std::set<std::pair<std::string_view, std::string_view>> ingress_labels(const Tas
   std::set<std::pair<std::string_view, std::string_view>> labels;
   for (const auto& task : tasks) {
     for (const auto& [name, value] : task->app ? task->app->labels : *task->edge_labels) {
-      if (is_edge_label(name)) labels.emplace(name, value);
+      // muster derives these two from other parts of a Marathon definition.
+      const bool is_derived = (name.ends_with("_MODE") || name.ends_with("_SCALED_AT")) &&
+                              task->edge_labels && !task->edge_labels->contains(name);
+      if (is_edge_label(name) && !is_derived) labels.emplace(name, value);
     }
   }
   return labels;
@@ -80,10 +83,15 @@ std::vector<api::AppLabel> describe_labels(const TaskList& tasks) {
       if (!name.empty() && !value.empty()) labels.emplace(std::move(name), value);
     }
   }
+  std::set<std::string> hidden;
   for (const auto& [name, value] : ingress_labels(tasks)) {
-    labels.emplace(name, has_public_value(name) ? value : "");
+    const bool is_hidden = !value.empty() && !has_public_value(name);
+    if (is_hidden) hidden.emplace(name);
+    labels.emplace(name, is_hidden ? "" : value);
   }
-  return to_rows<api::AppLabel>(labels);
+  std::vector<api::AppLabel> rows = to_rows<api::AppLabel>(labels);
+  for (api::AppLabel& row : rows) row.hidden = hidden.contains(row.name);
+  return rows;
 }
 
 std::vector<api::AppDnsName> describe_names(const TaskList& tasks, const dns::Naming& naming,

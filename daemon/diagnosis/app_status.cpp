@@ -268,6 +268,12 @@ api::Diagnosis diagnose_label(const mesos::LabelErrors::Error& error) {
   if (error.kind == "label_name") {
     return diagnosis(Severity::failed, Reason::label_misspelled, error.text);
   }
+  if (error.kind == mesos::kTraefikLabelKind) {
+    api::Diagnosis hint = diagnosis(Severity::inactive, Reason::label_warning, error.text);
+    hint.next_step =
+        "To use muster's ingress, add these labels; see \"From Traefik\" in the migration guide";
+    return hint;
+  }
   const Reason reason = error.kind == "vip_policy" ? Reason::label_invalid : Reason::label_warning;
   return diagnosis(Severity::degraded, reason, error.text);
 }

@@ -143,7 +143,9 @@ DiagnosisModule::DiagnosisModule(const Dependencies& modules)
 
 void DiagnosisModule::record(const ClusterDelta& delta) {
   impaired_.apply(delta, [this](const Task& task) {
-    const auto errors = modules_.mesos.label_errors(task.id);
+    auto errors = modules_.mesos.label_errors(task.id);
+    // The app works as intended while Traefik serves it.
+    std::erase_if(errors, [](const auto& error) { return error.kind == mesos::kTraefikLabelKind; });
     return errors.empty() ? Reason::ok : parse_reason(diagnose_label(errors.front()).reason);
   });
 }

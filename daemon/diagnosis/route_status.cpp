@@ -1,6 +1,7 @@
 #include "daemon/diagnosis/route_status.hpp"
 
 #include <algorithm>
+#include <optional>
 
 #include "base/text.hpp"
 #include "daemon/diagnosis/reasons.hpp"
@@ -20,19 +21,64 @@ api::Strings list_routes(const api::EdgeApp& app) {
   return routes;
 }
 
-/// Returns an empty string if the port receives the requests of all its routes.
-std::string describe_shadowing(const api::EdgeApp& app, const api::Edge& ingress) {
+/// Returns nothing if the port receives the requests of all its routes.
+std::optional<api::Diagnosis> diagnose_shadowing(const api::EdgeApp& app,
+                                                 const api::Edge& ingress) {
   api::Strings parts;
+  bool has_lost_host = false;
   for (const api::ShadowedRoute& route :
        std::ranges::equal_range(ingress.shadowed, app.app, {}, &api::ShadowedRoute::app)) {
     if (route.port != app.port) continue;
     parts.push_back("requests for " + route.what + " go to " + route.goes_to);
+    has_lost_host = has_lost_host || route.what.find('/') != std::string::npos;
   }
-  return parts.empty() ? "" : "another app takes precedence: " + join(parts, "; ");
+  if (parts.empty()) return std::nullopt;
+  api::Diagnosis shadowed = diagnosis(Severity::failed, Reason::route_shadowed,
+                                      "another app takes precedence: " + join(parts, "; "));
+  if (!has_lost_host) {
+    shadowed.next_step = "Give one of the apps another service port, or set HAPROXY_" +
+                         std::to_string(app.port) + "_PORT";
+  }
+  return shadowed;
+}
+
+/// Explains why a port has no instances.
+api::Diagnosis diagnose_omission(const api::EdgeApp& app, edge::Omission omission) {
+  const auto failure = [](Reason reason, std::string cause, const char* next_step = nullptr) {
+    api::Diagnosis out = diagnosis(Severity::failed, reason, std::move(cause));
+    if (next_step != nullptr) out.next_step = next_step;
+    return out;
+  };
+  const std::string port = "port index " + std::to_string(app.port);
+  switch (omission) {
+    case edge::Omission::none:
+      break;
+    case edge::Omission::suspended:
+      return diagnosis(Severity::inactive, Reason::suspended, "the app has no instances");
+    case edge::Omission::other_version:
+      return failure(Reason::no_tasks,
+                     "the running tasks are of a version that does not expose " + port);
+    case edge::Omission::starting:
+      return failure(Reason::starting, "the app's tasks are not running yet");
+    case edge::Omission::no_port:
+      return failure(
+          Reason::route_rejected,
+          "the running tasks do not declare " + port +
+              ", or not with the number in the app's server template",
+          "Declare the port in portDefinitions or portMappings, and use {port} in the template");
+    case edge::Omission::no_vip:
+      return failure(Reason::route_rejected, "the VIP in the app's server template is not usable");
+    case edge::Omission::denied:
+      return failure(Reason::policy_denied, "network policy denies the ingress access to the app",
+                     "Add @edge with the container port to the app's MUSTER_ALLOW");
+  }
+  return failure(
+      Reason::no_tasks,
+      "no task is running: the tasks keep ending, or the scheduler has not replaced them");
 }
 
 api::Diagnosis route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
-                             const InstanceTally& instances, bool has_denied_task) {
+                             const InstanceTally& instances, edge::Omission omission) {
   if (!ingress.haproxy.answers) {
     return {.state = "failed",
             .reason = "edge",
@@ -43,17 +89,16 @@ api::Diagnosis route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
     return diagnosis(Severity::failed, Reason::route_rejected,
                      "the port is not served: " + app.left_out);
   }
-  if (has_denied_task && app.instances.empty()) {
-    api::Diagnosis denied = diagnosis(Severity::failed, Reason::policy_denied,
-                                      "network policy denies the ingress access to the app");
-    denied.next_step = "Add @edge with the container port to the app's MUSTER_ALLOW";
-    return denied;
-  }
-  if (app.standby && app.instances.empty()) {
-    return diagnosis(Severity::inactive, Reason::suspended, "the app has no instances");
-  }
-  if (std::string cause = describe_shadowing(app, ingress); !cause.empty()) {
-    return diagnosis(Severity::failed, Reason::route_shadowed, std::move(cause));
+  if (app.instances.empty()) return diagnose_omission(app, omission);
+  const auto shadowed = diagnose_shadowing(app, ingress);
+  // An app without usable instances yields its routes, so its instances are the cause.
+  if (shadowed) return app.standby ? instances.verdict("instance") : *shadowed;
+  if (!app.hosts.empty() && ingress.haproxy.http_port == 0 && ingress.haproxy.https_port == 0) {
+    api::Diagnosis closed =
+        diagnosis(app.service_port ? Severity::degraded : Severity::failed, Reason::route_rejected,
+                  "the edge node serves no host names, because its HTTP and HTTPS ports are off");
+    closed.next_step = "Set edge.http_port or edge.https_port";
+    return closed;
   }
   if (!app.service_port_error.empty()) {
     return diagnosis(app.hosts.empty() ? Severity::failed : Severity::degraded,
@@ -68,7 +113,7 @@ api::Diagnosis route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
 
 }  // namespace
 
-void diagnose_route(api::EdgeApp& app, const api::Edge& ingress, bool has_denied_task) {
+void diagnose_route(api::EdgeApp& app, const api::Edge& ingress, edge::Omission omission) {
   InstanceTally instances;
   for (const api::EdgeInstance& instance : app.instances) {
     const Reason reason = parse_reason(instance.reason);
@@ -77,7 +122,7 @@ void diagnose_route(api::EdgeApp& app, const api::Edge& ingress, bool has_denied
   }
   app.routes = list_routes(app);
   app.usable = instances.usable();
-  app.status = route_verdict(app, ingress, instances, has_denied_task);
+  app.status = route_verdict(app, ingress, instances, omission);
 }
 
 }  // namespace muster::daemon

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "api/edge.hpp"
+#include "edge/core/apps.hpp"
 
 // The status of an ingress route, as a pure function.
 namespace muster::daemon {
@@ -8,6 +9,7 @@ namespace muster::daemon {
 /// Sets the `routes`, `usable` and `status` of one port of an app. Its instances must have their
 /// reasons. Of `ingress`, it reads HAProxy's state and the shadowed routes, which must be sorted by
 /// app. `has_denied_task` is true if network policy keeps a task out of the instances.
-void diagnose_route(api::EdgeApp& app, const api::Edge& ingress, bool has_denied_task = false);
+void diagnose_route(api::EdgeApp& app, const api::Edge& ingress,
+                    edge::Omission omission = edge::Omission::none);
 
 }  // namespace muster::daemon

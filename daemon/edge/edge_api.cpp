@@ -8,6 +8,8 @@
 #include "base/text.hpp"
 #include "daemon/diagnosis/reasons.hpp"
 #include "daemon/diagnosis/route_status.hpp"
+#include "edge/core/domains.hpp"
+#include "edge/core/lookup.hpp"
 #include "edge/core/stats_csv.hpp"
 #include "edge/io/certificate_watch.hpp"
 #include "edge/io/certs/fields.hpp"
@@ -43,7 +45,7 @@ const char* unserved_state(const edge::Instance& instance, Reason reason) {
   if (reason == Reason::drained) return "drained";
   if (reason == Reason::agent_unreachable) return "agent unreachable";
   if (instance.draining) return "rests";
-  return !instance.healthy ? "unfit" : "host down";
+  return !instance.healthy || !instance.host_down ? "unfit" : "host down";
 }
 
 std::vector<api::EdgeInstance> describe_instances(const ServedPort& served,
@@ -52,14 +54,17 @@ std::vector<api::EdgeInstance> describe_instances(const ServedPort& served,
     const bool serves = served.serving.contains(instance.endpoint);
     const auto known = out.find(instance.task);
     // The ingress itself drains only the instances that a newer version replaces.
-    const Reason reason = known != out.end() ? known->second
-                          : serves           ? Reason::ok
-                                             : Reason::superseded;
+    const Reason reason =
+        known != out.end()                                  ? known->second
+        : instance.failure == edge::ConnectFailure::refused ? Reason::connection_refused
+        : instance.failure == edge::ConnectFailure::timeout ? Reason::connection_timeout
+        : serves                                            ? Reason::ok
+                                                            : Reason::superseded;
     return api::EdgeInstance{.endpoint = to_string(instance.endpoint),
                              .state = serves ? "in" : unserved_state(instance, reason),
                              .task = instance.task.task.str(),
                              .reason = std::string{to_string(reason)},
-                             .last_resort = serves && instance.host_down};
+                             .last_resort = serves && reason != Reason::ok};
   });
 }
 
@@ -91,7 +96,7 @@ api::EdgeApp describe_app_port(const AppPort& port, const ServedPort& served,
       .certificate = rules.dedicated.certificate,
       .bind_address = rules.dedicated.bind_address ? rules.dedicated.bind_address->to_string() : "",
       .canary_percent = rules.canary_percent,
-      .standby = rules.standby,
+      .standby = rules.availability != edge::Availability::usable,
       .tls_passthrough = rules.dedicated.tls_passthrough,
       .server_options = rules.dedicated.server_options,
       .backend = place.backend,
@@ -211,10 +216,39 @@ void add_port_problems(const edge::Edge& edge, std::vector<api::EdgeProblem>& ou
   }
 }
 
-std::string setting_of(Port port, const edge::MainSettings& settings) {
-  if (port.number() == settings.http) return "edge.http_port";
-  if (port.number() == settings.https) return "edge.https_port";
-  return "edge.app_id_port";
+/// Looks up the request that the parameters `port`, `host` and `path` describe.
+api::RouteLookup describe_lookup(const edge::Edge& edge, const Request& request) {
+  const edge::MainSettings& settings = edge.proxy().settings();
+  const edge::Routes::Tables routes = edge.proxy().current_routes(edge.apps());
+  const auto port = Port::parse(request.text("port"));
+  api::RouteLookup out;
+  if (!port || (port->number() != settings.http && port->number() != settings.https)) {
+    const auto owner = std::ranges::find_if(
+        routes.ports, [port](const auto& entry) { return entry.first.port == port; });
+    if (owner == routes.ports.end()) return out;
+    out.app = owner->second.app;
+    out.port = owner->second.index;
+    return out;
+  }
+  const std::string host = ascii_lower(trim(request.text("host"), "."));
+  const auto [route, is_ambiguous] =
+      edge::look_up(routes, host, request.text("path"), port->number() == settings.https);
+  if (route == nullptr) return out;
+  out.app = route->to.app;
+  out.port = route->to.index;
+  out.ambiguous_path = is_ambiguous;
+  out.redirect_to_https = route->to_https;
+  out.root_redirect = route->root_redirect;
+  if (route->guard) out.password_app = route->guard->app;
+  if (route->canary) {
+    out.canary_app = route->canary->to.app;
+    out.canary_port = route->canary->to.index;
+  }
+  const auto* const reservation = edge::find_reservation(host, edge.apps().scope().domains);
+  if (out.app.empty() && reservation != nullptr) {
+    std::tie(out.reserved_domain, out.reserved_for) = *reservation;
+  }
+  return out;
 }
 
 std::vector<api::EdgeProblem> describe_problems(const edge::Edge& edge,
@@ -229,7 +263,7 @@ std::vector<api::EdgeProblem> describe_problems(const edge::Edge& edge,
       continue;  // service ports are reported for their apps
     out.push_back(
         {.app = "",
-         .label = setting_of(bind.port, settings) + ' ' + std::to_string(bind.port.number()),
+         .label = settings.setting_of(bind.port) + ' ' + std::to_string(bind.port.number()),
          .what = "is skipped because " + reason});
   }
   for (const auto& [file, why] : edge.status().rejected_files) {
@@ -296,7 +330,7 @@ Reply haproxy_stats_reply(const edge::Edge& edge, const cluster::Table& view) {
 void describe_app_routes(const edge::Edge& edge, const cluster::Table& view, const std::string& app,
                          api::AppPart& part) {
   api::Edge context;
-  context.haproxy.answers = edge.status().responsive;
+  context.haproxy = haproxy_status(edge, Clock::now());
   context.shadowed = shadowed_routes(edge);
   const std::string prefix = task_prefix(app);
   for (const auto& [port, served] : edge.apps().ports()) {
@@ -310,7 +344,7 @@ void describe_app_routes(const edge::Edge& edge, const cluster::Table& view, con
         port, served, edge.proxy().placement_of(port),
         excluded == edge.proxy().excluded_ports().end() ? "" : excluded->second.reason,
         closed == closed_ports.end() ? "" : closed->second, {}, reasons);
-    diagnose_route(described, context, served.has_denied_task);
+    diagnose_route(described, context, served.omission);
     if (!described.routes.empty()) part.routes.push_back(summarize_route(described));
   }
   const auto problems = edge.apps().problems().find(app);
@@ -327,7 +361,10 @@ std::vector<std::string> route_conflicts(const edge::Edge& edge) {
   std::vector<std::string> conflicts;
   for (const edge::Shadowed& route : edge.apps().routes().shadowed()) {
     const auto loser = edge.apps().ports().find(route.loser);
-    if (loser == edge.apps().ports().end() || loser->second.instances.empty()) continue;
+    if (loser == edge.apps().ports().end() ||
+        loser->second.rules.availability != edge::Availability::usable) {
+      continue;
+    }
     conflicts.push_back(route.what + " goes to " + route.winner.app + " instead of " +
                         route.loser.app);
   }
@@ -335,7 +372,8 @@ std::vector<std::string> route_conflicts(const edge::Edge& edge) {
 }
 
 Reply edge_reply(const edge::Edge& edge, const edge::CertificateWatch& certificates,
-                 const std::string& health_port_error, const cluster::Table& view) {
+                 const std::string& health_port_error, const cluster::Table& view,
+                 const Request& request) {
   std::map<AppPort, edge::Proxy::Placement> places;
   std::map<AppPort, std::string> exclusion_reason;
   for (const auto& [port, refused] : edge.proxy().excluded_ports())
@@ -349,6 +387,7 @@ Reply edge_reply(const edge::Edge& edge, const edge::CertificateWatch& certifica
                 .overrides = convert_all(edge.apps().routes().overrides(), describe_override),
                 .problems = describe_problems(edge, health_port_error),
                 .apps = {}};
+  if (request.has("port")) out.lookup = describe_lookup(edge, request);
   return {[out = std::move(out), ports = edge.apps().ports(), places = std::move(places),
            exclusion_reason = std::move(exclusion_reason), closed = edge.proxy().closed_ports(),
            counter = edge.stats_collector(), states = out_of_service(edge, view)]() mutable {
@@ -357,7 +396,7 @@ Reply edge_reply(const edge::Edge& edge, const edge::CertificateWatch& certifica
               out.apps.push_back(describe_app_port(port, served, places.at(port),
                                                    exclusion_reason[port], closed[port],
                                                    totals[port], states));
-              diagnose_route(out.apps.back(), out, served.has_denied_task);
+              diagnose_route(out.apps.back(), out, served.omission);
             }
             return list_response(out);
           },

@@ -6,6 +6,7 @@
 #include "api/app.hpp"
 #include "cluster/core/table.hpp"
 #include "daemon/http/responses.hpp"
+#include "daemon/http/router.hpp"
 
 namespace muster::edge {
 class CertificateWatch;
@@ -16,7 +17,8 @@ namespace muster::daemon {
 
 /// Serves /v1/edge.
 Reply edge_reply(const edge::Edge& edge, const edge::CertificateWatch& certificates,
-                 const std::string& health_port_error, const cluster::Table& view);
+                 const std::string& health_port_error, const cluster::Table& view,
+                 const Request& request);
 
 /// Adds the app's routes and the errors in its ingress labels to `part`.
 void describe_app_routes(const edge::Edge& edge, const cluster::Table& view, const std::string& app,

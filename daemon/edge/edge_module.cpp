@@ -59,8 +59,10 @@ EdgeModule::EdgeModule(Runtime& runtime, const ClusterState& state, GossipModule
   edge::EdgeOptions options = config::edge_options(config);
   options.find_app = [&scheduler](const FrameworkId& framework, const std::string& id) {
     return edge::ScheduledApp{scheduler.find_app(framework, id),
-                              scheduler.is_suspended(framework, id)};
+                              scheduler.is_suspended(framework, id),
+                              scheduler.has_app_list(framework)};
   };
+  options.suspended_apps = [&scheduler] { return scheduler.suspended_apps(); };
   edge_ = std::make_unique<edge::Edge>(runtime.control(), runtime.disk, std::move(options),
                                        runtime.registry);
   runtime.exposition.add(edge_->stats_collector());
@@ -245,9 +247,9 @@ asio::awaitable<void> EdgeModule::serve_health_port(TaskGroup* tasks) {
 // ---- API and health ----
 
 void EdgeModule::add_routes(Router& router) {
-  router.get("/v1/edge", {.needs_state = true, .watchable = true}, [this](const Request&) {
+  router.get("/v1/edge", {.needs_state = true, .watchable = true}, [this](const Request& request) {
     if (edge_ != nullptr)
-      return edge_reply(*edge_, *certificates_, health_port_error_, state_.view());
+      return edge_reply(*edge_, *certificates_, health_port_error_, state_.view(), request);
     return text_reply(404,
                       "this node is not an edge node: its configuration has no [edge] section");
   });

@@ -230,6 +230,22 @@ bool MarathonModule::is_suspended(const FrameworkId& framework, const std::strin
   return status != statuses.end() && status->second.instances == 0U;
 }
 
+std::vector<std::pair<FrameworkId, const MarathonApp*>> MarathonModule::suspended_apps() const {
+  std::vector<std::pair<FrameworkId, const MarathonApp*>> apps;
+  for (const auto& [framework, marathon] : checks_.marathons()) {
+    for (const auto& [prefix, status] : marathon.app_statuses) {
+      if (status.instances != 0U) continue;
+      if (const MarathonApp* app = find_app(framework, status.id))
+        apps.emplace_back(framework, app);
+    }
+  }
+  return apps;
+}
+
+bool MarathonModule::has_app_list(const FrameworkId& framework) const {
+  return checks_.marathons().contains(framework);
+}
+
 std::optional<std::size_t> MarathonModule::configured_instances(
     std::span<const std::shared_ptr<const Task>> tasks) const {
   std::set<const MarathonAppStatus*> apps;

@@ -18,6 +18,25 @@ AccessRules access_rules_of(const PortRules& port) {
   return rules;
 }
 
+bool is_at_least_as_strict(const PortRules& port, const PortRules& other) {
+  const AccessRules own = access_rules_of(port);
+  const AccessRules required = access_rules_of(other);
+  const auto is_allowed = [&required](const Prefix& network) {
+    return std::ranges::any_of(required.allowed, [&network](const Prefix& allowed) {
+      return allowed.length <= network.length && allowed.contains(network.address);
+    });
+  };
+  const bool keeps_password =
+      !required.auth || (own.auth && own.auth->user == required.auth->user &&
+                         own.auth->password == required.auth->password);
+  const bool keeps_allowlist =
+      required.allowed.empty() ||
+      (!own.allowed.empty() && std::ranges::all_of(own.allowed, is_allowed) &&
+       (required.trusts_proxy_header || !own.trusts_proxy_header));
+  return keeps_password && keeps_allowlist &&
+         std::ranges::includes(own.closed_frontends, required.closed_frontends);
+}
+
 std::map<std::size_t, AccessRules> access_rules_of(const AppRules& app) {
   std::map<std::size_t, AccessRules> ports;
   for (const PortRules& port : app.ports) {

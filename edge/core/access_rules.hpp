@@ -25,6 +25,9 @@ struct AccessRules {
 
 AccessRules access_rules_of(const PortRules& port);
 
+/// Returns true if `port` admits no client that `other` rejects.
+bool is_at_least_as_strict(const PortRules& port, const PortRules& other);
+
 /// Returns the access rules of the ports that have any, by port index.
 std::map<std::size_t, AccessRules> access_rules_of(const AppRules& app);
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/app_name.hpp"
 #include "base/policy_labels.hpp"
 #include "base/task_identity.hpp"
 #include "edge/core/backends.hpp"
@@ -13,11 +14,6 @@ namespace {
 
 constexpr std::string_view kDefaultFramework =
     "marathon";  // its app names never get the framework name as a suffix
-
-/// A task's labels may also contain its network policy group.
-bool has_edge_labels(const Labels& labels) {
-  return std::ranges::any_of(labels, [](const auto& label) { return is_edge_label(label.first); });
-}
 
 bool can_serve(const Task& task) {
   return backend_weight(task).value_or(0) > 0;
@@ -36,18 +32,31 @@ const Endpoint* endpoint_of(const Task& task, const TaskPort& port) {
   return nullptr;
 }
 
+bool is_usable(const Instance& one) {
+  return one.healthy && !one.draining && !one.host_down && one.failure == ConnectFailure::none;
+}
+
 std::set<Endpoint> serving_endpoints(const std::vector<Instance>& instances) {
   std::set<Endpoint> up;
   std::set<Endpoint> any;
   for (const Instance& one : instances) {
     if (!one.healthy || one.draining) continue;
     any.insert(one.endpoint);
-    if (!one.host_down) up.insert(one.endpoint);
+    if (is_usable(one)) up.insert(one.endpoint);
   }
   return up.empty() ? any : up;
 }
 
-using Tasks = std::map<TaskKey, std::shared_ptr<const Task>>;
+Availability availability_of(const ServedPort& served) {
+  if (std::ranges::any_of(served.instances, is_usable)) return Availability::usable;
+  return served.serving.empty() ? Availability::none : Availability::last_resort;
+}
+
+/// Marathon's list of apps does not include pods.
+bool is_deleted(const Task& task, const ScheduledApp& scheduled) {
+  return scheduled.definition == nullptr && scheduled.has_app_list &&
+         is_marathon_task(task.id, task.name) && !is_pod_task(task.id);
+}
 
 const PortRules* find_port(const AppRules& rules, std::size_t index) {
   const auto found = std::ranges::find(rules.ports, index, &PortRules::index);
@@ -61,25 +70,6 @@ AppVersion version_of(const std::string& app, const AppRules& rules, const Tasks
     if (can_serve(*task) && !task->host_down) ++version.healthy;
   }
   return version;
-}
-
-/// Returns true if network policy denies an instance.
-bool add_instances(const Tasks& tasks, const std::set<TaskId>& draining,
-                   const PolicyCheck& is_denied, ServedPort& served) {
-  bool has_denied = false;
-  for (const auto& [key, task] : tasks) {
-    const auto ports = indexed_ports(task->ports, task->app->service_ports.size());
-    if (served.rules.index >= ports.size()) continue;
-    const Endpoint* const at = endpoint_of(*task, *ports[served.rules.index]);
-    if (at == nullptr) continue;
-    if (is_denied && is_denied(*task, *ports[served.rules.index])) {
-      has_denied = true;
-      continue;
-    }
-    served.instances.push_back(
-        {key, *at, can_serve(*task), task->host_down, draining.contains(key.task)});
-  }
-  return has_denied;
 }
 
 /// Returns a task with the labels of most healthy instances. Ties go to the greater label set.
@@ -105,10 +95,11 @@ std::shared_ptr<const Task> label_source(const Tasks& tasks) {
 }
 
 /// Ignores the ports that only one of the apps exposes.
-bool has_same_routes(const AppRules& a, const AppRules& b) {
-  return std::ranges::all_of(a.ports, [&b](const PortRules& port) {
-    const PortRules* const other = find_port(b, port.index);
-    return other == nullptr || (other->hosts == port.hosts && other->paths == port.paths);
+bool has_same_routes(const AppRules& a, const AppRules& b, const PortMap& ports) {
+  return std::ranges::all_of(ports, [&](const auto& indexes) {
+    const PortRules& one = *find_port(a, indexes.first);
+    const PortRules& other = *find_port(b, indexes.second);
+    return one.hosts == other.hosts && one.paths == other.paths;
   });
 }
 
@@ -126,21 +117,29 @@ Apps::Key Apps::app_key_of(const Task& task) {
 std::string Apps::unique_name(const Key& key, const Task& task) const {
   if (!names_.contains(key.id)) return key.id;
   std::string name = key.id + '@' + task.framework_name;
-  return names_.contains(name) || task.framework_name == kDefaultFramework
+  return names_.contains(name) || task.framework_name.empty() ||
+                 task.framework_name == kDefaultFramework
              ? key.id + '@' + key.framework.str()
              : name;
 }
 
 /// Restores a task's labels if a publisher that predates the ingress omitted them. This is safe
-/// because task labels never change.
-std::shared_ptr<const Task> Apps::with_known_labels(std::shared_ptr<const Task> task) const {
-  if (task == nullptr || task->app || task->edge_labels) return task;
-  const auto app = apps_.find(app_key_of(*task));
-  if (app == apps_.end()) return task;
-  const auto known = app->second.tasks.find(key_of(*task));
-  if (known == app->second.tasks.end() || !known->second->edge_labels) return task;
+/// because task labels never change. A task that predates its app's labels gets an empty set.
+std::shared_ptr<const Task> Apps::with_known_labels(const Change<Task>& change) const {
+  const auto& [before, task] = change;
+  if (task == nullptr || task->edge_labels) return task;
+  Shared<Labels> labels;
+  if (const auto app = apps_.find(app_key_of(*task)); app != apps_.end()) {
+    const auto known = app->second.tasks.find(key_of(*task));
+    if (known != app->second.tasks.end()) labels = known->second->edge_labels;
+  }
+  if (!labels && before && before->app && !has_edge_labels(before->app->labels) &&
+      has_edge_labels(task->app->labels)) {
+    labels = Shared{Labels{}};
+  }
+  if (!labels) return task;
   Task labeled = *task;
-  labeled.edge_labels = known->second->edge_labels;
+  labeled.edge_labels = std::move(labels);
   return std::make_shared<const Task>(std::move(labeled));
 }
 
@@ -150,13 +149,13 @@ void Apps::remove_task(const Task& task, bool has_ended, std::set<Key>& touched)
   if (app == apps_.end() || app->second.tasks.erase(key_of(task)) == 0) return;
   touched.insert(key);
   // A task that loses its labels or joins another app leaves no routes behind.
-  if (!has_ended) app->second.memory.source = nullptr;
+  if (!has_ended) app->second.source = nullptr;
 }
 
-void Apps::apply(const ClusterDelta& delta) {
+void Apps::apply(const ClusterDelta& delta, const AppLookup& find) {
   std::set<Key> touched;
   for (const Change<Task>& change : delta.tasks) {
-    const std::shared_ptr<const Task> task = with_known_labels(change.after);
+    const std::shared_ptr<const Task> task = with_known_labels(change);
     if (change.before) remove_task(*change.before, task == nullptr, touched);
     if (task == nullptr) continue;
     if (!has_edge_labels(labels_of(*task)) && !(scope_.unlabeled && task->app)) continue;
@@ -167,6 +166,9 @@ void Apps::apply(const ClusterDelta& delta) {
       names_.emplace(app.name, key);
     }
     app.tasks.insert_or_assign(key_of(*task), task);
+    const ScheduledApp scheduled = find ? find(key.framework, key.id) : ScheduledApp{};
+    app.suspended = scheduled.suspended;
+    app.deleted = is_deleted(*task, scheduled);
     touched.insert(std::move(key));
   }
   std::set<std::string> stale;
@@ -181,34 +183,66 @@ void Apps::set_policy_check(PolicyCheck check) {
   update_apps({}, std::move(names));
 }
 
+void Apps::set_connect_failures(ConnectFailures failures) {
+  if (failures == connect_failures_) return;
+  connect_failures_ = std::move(failures);
+  const auto is_outdated = [this](const Instance& one) {
+    const auto failed = connect_failures_.find(one.endpoint);
+    return one.failure !=
+           (failed == connect_failures_.end() ? ConnectFailure::none : failed->second);
+  };
+  std::set<std::string> stale;
+  for (const auto& [name, published] : published_) {
+    for (const std::string& app : published.names) {
+      for (auto at = ports_.lower_bound({app, 0}); at != ports_.end() && at->first.app == app;
+           ++at) {
+        if (std::ranges::any_of(at->second.instances, is_outdated)) stale.insert(name);
+      }
+    }
+  }
+  update_apps({}, std::move(stale));
+}
+
+std::set<Endpoint> Apps::unreachable_endpoints() const {
+  std::set<Endpoint> endpoints;
+  if (connect_failures_.empty()) return endpoints;
+  for (const auto& [port, served] : ports_) {
+    for (const Instance& one : served.instances) {
+      if (one.healthy && one.failure != ConnectFailure::none) endpoints.insert(one.endpoint);
+    }
+  }
+  return endpoints;
+}
+
 void Apps::update_apps(const std::set<Key>& keys, std::set<std::string> stale) {
   for (const Key& key : keys) update_app(key, stale);
   for (const std::string& name : stale) refresh(name);
   if (std::exchange(sticky_ports_changed_, false)) assign_cookies();
 }
 
-/// Returns true if the memory has changed.
-bool Apps::review(AppMemory& memory, const ScheduledApp& scheduled, bool marathon_known,
+/// Returns true if the app has changed.
+bool Apps::review(App& app, const ScheduledApp& scheduled, bool marathon_known,
                   std::chrono::sys_seconds now) const {
   if (scheduled.definition != nullptr) {
-    if (memory.from_marathon && memory.suspended == scheduled.suspended &&
-        *memory.source->app == *scheduled.definition) {
+    if (app.suspended == scheduled.suspended && *app.source->app == *scheduled.definition) {
       return false;
     }
-    Task source = *memory.source;
+    Task source = *app.source;
     source.app = Shared{*scheduled.definition};
-    memory = {std::make_shared<const Task>(std::move(source)), true, memory.has_served,
-              scheduled.suspended};
+    app.source = std::make_shared<const Task>(std::move(source));
+    app.suspended = scheduled.suspended;
+    app.empty_since.reset();
     return true;
   }
+  const bool from_marathon = app.source->app || is_deleted(*app.source, scheduled);
   // A step of the clock to the past restarts the timeout.
-  if (!memory.from_marathon && (!memory.empty_since || *memory.empty_since > now)) {
-    memory.empty_since = now;
+  if (!from_marathon && (!app.empty_since || *app.empty_since > now)) {
+    app.empty_since = now;
     return true;
   }
   const bool gone =
-      memory.from_marathon ? marathon_known : now - *memory.empty_since >= scope_.empty_app_timeout;
-  if (gone) memory.source = nullptr;
+      from_marathon ? marathon_known : now - *app.empty_since >= scope_.empty_app_timeout;
+  if (gone) app.source = nullptr;
   return gone;
 }
 
@@ -216,9 +250,15 @@ void Apps::review_empty_apps(const AppLookup& find, bool marathon_known,
                              std::chrono::sys_seconds now) {
   std::set<Key> changed;
   for (const Key& key : empty_apps_) {
-    if (review(apps_.at(key).memory, find(key.framework, key.id), marathon_known, now)) {
+    if (review(apps_.at(key), find(key.framework, key.id), marathon_known, now)) {
       changed.insert(key);
     }
+  }
+  // Marathon's report that it has resumed an app can arrive after the app's tasks.
+  for (auto& [key, app] : apps_) {
+    if (!app.suspended || app.tasks.empty() || find(key.framework, key.id).suspended) continue;
+    app.suspended = false;
+    changed.insert(key);
   }
   update_apps(changed, {});
 }
@@ -226,11 +266,10 @@ void Apps::review_empty_apps(const AppLookup& find, bool marathon_known,
 std::optional<std::vector<EmptyApp>> Apps::consume_empty_apps() {
   if (!std::exchange(empty_apps_changed_, false)) return std::nullopt;
   std::vector<EmptyApp> out;
-  for (const std::set<Key>* keys : {&empty_apps_, &unhealthy_apps_}) {
-    for (const Key& key : *keys) {
-      const App& app = apps_.at(key);
-      if (!app.rules.ports.empty()) out.push_back({key.framework, key.id, app.name, app.memory});
-    }
+  for (const Key& key : empty_apps_) {
+    const App& app = apps_.at(key);
+    if (app.rules.ports.empty()) continue;
+    out.push_back({key.framework, key.id, app.name, app.source, app.suspended, app.empty_since});
   }
   return out;
 }
@@ -240,38 +279,44 @@ void Apps::restore(std::vector<EmptyApp> apps) {
   for (EmptyApp& saved : apps) {
     empty_apps_changed_ = true;  // also removes outdated entries from the file
     Key key{saved.framework, saved.id};
-    if (const auto known = apps_.find(key); known != apps_.end()) {
-      known->second.memory.has_served |= saved.memory.has_served;
-    } else if (names_.emplace(saved.name, key).second) {
-      apps_[key] = {std::move(saved.name), {}, std::move(saved.memory), {}, {}};
-    } else {
-      continue;
-    }
+    if (apps_.contains(key) || !names_.emplace(saved.name, key).second) continue;
+    App& app = apps_[key];
+    app.name = std::move(saved.name);
+    app.source = std::move(saved.source);
+    app.suspended = saved.suspended;
+    app.empty_since = saved.empty_since;
     restored.insert(std::move(key));
   }
   update_apps(restored, {});
 }
 
-void Apps::update_memory(const Key& key, App& app) {
-  AppMemory& memory = app.memory;
-  if (empty_apps_.erase(key) + unhealthy_apps_.erase(key) > 0) empty_apps_changed_ = true;
-  if (!app.tasks.empty()) {
-    auto source = label_source(app.tasks);
-    const bool from_marathon = memory.from_marathon || source->app;
-    const bool serves = can_serve(*source);
-    memory = {std::move(source), from_marathon, memory.has_served || serves};
-    if (serves || !memory.has_served) return;
-    unhealthy_apps_.insert(key);
-    empty_apps_changed_ = true;
+void Apps::add_suspended_app(const FrameworkId& framework, const MarathonApp& definition) {
+  const Key key{framework, definition.id};
+  if (apps_.contains(key) || empty_apps_.size() >= kMaxEmptyApps ||
+      !has_edge_labels(definition.labels)) {
     return;
   }
+  Task source;
+  source.app = Shared{definition};
+  restore(
+      {{framework, key.id, unique_name(key, source), std::make_shared<const Task>(source), true}});
+}
+
+void Apps::update_source(const Key& key, App& app) {
+  if (empty_apps_.erase(key) > 0) empty_apps_changed_ = true;
+  if (!app.tasks.empty()) {
+    app.source = label_source(app.tasks);
+    app.empty_since.reset();
+    return;
+  }
+  if (app.source == nullptr) return;
   // An app that this node does not serve has nothing to keep. A restored app has no rules yet.
   const bool is_served = app.rules.name.empty() || !app.rules.ports.empty();
   if (!is_served || empty_apps_.size() >= kMaxEmptyApps ||
-      (!memory.from_marathon && scope_.empty_app_timeout == Duration::zero())) {
-    memory.source = nullptr;
+      (!app.source->app && scope_.empty_app_timeout == Duration::zero())) {
+    app.source = nullptr;
+    return;
   }
-  if (memory.source == nullptr) return;
   empty_apps_.insert(key);
   empty_apps_changed_ = true;
 }
@@ -311,40 +356,59 @@ void Apps::update_app(const Key& key, std::set<std::string>& stale) {
     stale.insert(app.rules.name);
     canary_access_.remove(app.name, app.rules, stale);
   }
-  update_memory(key, app);
-  if (app.memory.source == nullptr) {
-    index_protected_vips(key, app, nullptr, stale);
+  update_source(key, app);
+  if (app.source == nullptr) {
+    index_protected_vips(key, app, stale);
     names_.erase(app.name);
     apps_.erase(key);
     return;
   }
-  const Task& source = *app.memory.source;
-  app.rules =
-      read_rules(app.name, labels_of(source), source.app->service_ports, source.ports, scope_);
-  index_protected_vips(key, app, &source, stale);
+  app.versions = TaskVersions{app.name, *app.source, app.tasks, scope_, app.rules};
+  index_protected_vips(key, app, stale);
   canary_access_.add(app.name, app.rules, stale);
   members_[app.rules.name].insert(key);
   stale.insert(app.rules.name);
 }
 
-void Apps::index_protected_vips(const Key& key, App& app, const Task* task,
-                                std::set<std::string>& stale) {
+void Apps::index_protected_vips(const Key& key, App& app, std::set<std::string>& stale) {
   for (const VipTarget& vip : std::exchange(app.protected_vips, {})) {
     const auto owners = protected_vips_.find(vip);
     owners->second.erase(key);
     if (owners->second.empty()) protected_vips_.erase(owners);
     add_vip_users(vip.name, stale);
   }
-  if (task == nullptr) return;
+  if (app.source == nullptr) return;
   for (const auto& [index, access] : access_rules_of(app.rules)) {
-    const auto ports = indexed_ports(task->ports, task->app->service_ports.size());
-    if (index >= ports.size()) continue;
-    for (const VipLabel& label : ports[index]->vips) {
+    const TaskPort* const port = app.versions.find_port(*app.source, index);
+    if (port == nullptr) continue;
+    for (const VipLabel& label : port->vips) {
       const auto* const name = std::get_if<VipName>(&label.host);
       if (name == nullptr || !protected_vips_[{*name, label.port}].emplace(key, access).second)
         continue;
       app.protected_vips.push_back({*name, label.port});
       add_vip_users(*name, stale);
+    }
+  }
+}
+
+void Apps::add_instances(const App& app, const PortRules& rules, const std::set<TaskId>& draining,
+                         ServedPort& served) const {
+  const auto omit = [&served](Omission why) { served.omission = std::max(served.omission, why); };
+  for (const auto& [key, task] : app.tasks) {
+    const TaskPort* const port = app.versions.find_port(*task, rules.index);
+    const Endpoint* const at = port == nullptr ? nullptr : endpoint_of(*task, *port);
+    if (port == nullptr && !task->ports.empty() && app.versions.is_other_version(*task)) {
+      omit(Omission::other_version);
+    } else if (at == nullptr) {
+      omit(task->state < TaskState::running ? Omission::starting : Omission::no_port);
+    } else if (rules.server_port && rules.server_port != at->port &&
+               rules.server_port != port->container_port) {
+      omit(Omission::no_port);  // a label must not open other ports of the task's host
+    } else if (is_denied_ && is_denied_(*task, *port)) {
+      omit(Omission::denied);
+    } else {
+      served.instances.push_back(
+          {key, *at, can_serve(*task), task->host_down, draining.contains(key.task)});
     }
   }
 }
@@ -356,6 +420,7 @@ void Apps::add_vip_instances(const App& app, const PortRules& rules, ServedPort&
       std::ranges::any_of(app.tasks, [](const auto& entry) { return can_serve(*entry.second); });
   for (const VipTarget& vip : rules.vips) {
     const auto report = [&](const std::string& reason) {
+      served.omission = std::max(served.omission, Omission::no_vip);
       out.problems.push_back({"HAPROXY_" + std::to_string(rules.index) + "_BACKEND_SERVER_OPTIONS",
                               "refers to the VIP " + vip.name.str() + ':' +
                                   std::to_string(vip.port.number()) + ", which " + reason});
@@ -394,26 +459,68 @@ void Apps::disable_unprotected_canaries(AppRules& rules) const {
 std::vector<AppVersion> Apps::versions_of(const Members& members) {
   std::vector<AppVersion> versions;
   versions.reserve(members.size());
-  for (const App* app : members) versions.push_back(version_of(app->name, app->rules, app->tasks));
+  for (const App* app : members) {
+    versions.push_back(version_of(app->name, app->rules, app->tasks));
+    versions.back().is_retired = app->suspended || app->deleted;
+  }
   return versions;
 }
 
-// The oldest version's rules apply to all. Each port gets only the members that expose it.
+/// Collects the instances of the members that expose the port. `port_maps` has the matching ports
+/// of each member.
+ServedPort Apps::serve(const PortRules& port, const Members& members,
+                       const std::vector<PortMap>& port_maps, AppRules& out) const {
+  Members exposing;
+  std::vector<const PortRules*> own_ports;
+  for (std::size_t i = 0; i < members.size(); ++i) {
+    if (!port_maps[i].contains(port.index)) continue;
+    exposing.push_back(members[i]);
+    own_ports.push_back(find_port(members[i]->rules, port_maps[i].at(port.index)));
+  }
+  const RolloutPlan rollout =
+      exposing.size() == 1 ? RolloutPlan{} : plan_rollout(versions_of(exposing));
+  const std::set<TaskId> draining{rollout.draining.begin(), rollout.draining.end()};
+  ServedPort served{port, {}, {}};
+  if (std::ranges::all_of(exposing, &App::suspended)) served.omission = Omission::suspended;
+  for (std::size_t i = 0; i < exposing.size(); ++i) {
+    const PortRules& own = *own_ports[i];
+    if (own.vips.empty()) add_instances(*exposing[i], own, draining, served);
+    add_vip_instances(*exposing[i], own, served, out);
+  }
+  if (served.omission == Omission::denied) {
+    out.problems.push_back({std::string{kAllowLabel}, "does not allow the ingress on port index " +
+                                                          std::to_string(port.index) + " of " +
+                                                          out.name +
+                                                          "; add @edge with the container port"});
+  }
+  for (Instance& instance : served.instances) {
+    const auto failed = connect_failures_.find(instance.endpoint);
+    if (failed != connect_failures_.end()) instance.failure = failed->second;
+  }
+  served.serving = serving_endpoints(served.instances);
+  served.rules.availability = availability_of(served);
+  return served;
+}
+
+// The oldest version's rules apply to all.
 Apps::Merged Apps::merge(Members members, const std::string& name) const {
   // A version that has crashed keeps its role, but a suspended one was retired.
-  const auto is_suspended = [](const App* app) { return app->memory.suspended; };
+  const auto is_suspended = [](const App* app) { return app->suspended && app->tasks.empty(); };
   if (!std::ranges::all_of(members, is_suspended)) std::erase_if(members, is_suspended);
   const App* const leader =
       members.size() == 1 ? members.front() : members[plan_rollout(versions_of(members)).leader];
   Merged out{leader->rules, {}};
-  const auto has_served = [](const App* app) { return app->memory.has_served; };
-  for (PortRules& port : out.rules.ports) {
-    port.standby = leader->memory.suspended || std::ranges::none_of(members, has_served);
-  }
   out.rules.name = name;
+  std::vector<PortMap> port_maps;
   for (const App* app : members) {
-    if (app == leader) continue;
-    if (!has_same_routes(app->rules, leader->rules)) {
+    PortMap& ports = port_maps.emplace_back();
+    if (app == leader) {
+      for (const PortRules& port : app->rules.ports) ports.emplace(port.index, port.index);
+      continue;
+    }
+    ports = match_ports({leader->rules.ports, leader->versions.port_names()},
+                        {app->rules.ports, app->versions.port_names()});
+    if (!has_same_routes(leader->rules, app->rules, ports)) {
       out.rules.problems.push_back(
           {"HAPROXY_DEPLOYMENT_GROUP", "makes " + app->name + " use the hosts and paths of " +
                                            leader->name + " instead of its own"});
@@ -424,26 +531,9 @@ Apps::Merged Apps::merge(Members members, const std::string& name) const {
     }
   }
   disable_unprotected_canaries(out.rules);
-  for (const PortRules& port : out.rules.ports) {
-    Members exposing = members;
-    std::erase_if(exposing,
-                  [&port](const App* app) { return find_port(app->rules, port.index) == nullptr; });
-    const RolloutPlan rollout =
-        exposing.size() == 1 ? RolloutPlan{} : plan_rollout(versions_of(exposing));
-    const std::set<TaskId> draining{rollout.draining.begin(), rollout.draining.end()};
-    ServedPort served{port, {}, {}};
-    for (const App* app : exposing) {
-      const PortRules& own = *find_port(app->rules, port.index);
-      if (own.vips.empty() && add_instances(app->tasks, draining, is_denied_, served)) {
-        served.has_denied_task = true;
-        out.rules.problems.push_back(
-            {std::string{kAllowLabel}, "does not allow the ingress on port index " +
-                                           std::to_string(port.index) + " of " + app->name +
-                                           "; add @edge with the container port"});
-      }
-      add_vip_instances(*app, own, served, out.rules);
-    }
-    served.serving = serving_endpoints(served.instances);
+  for (PortRules& port : out.rules.ports) {
+    ServedPort served = serve(port, members, port_maps, out.rules);
+    port.availability = served.rules.availability;
     out.ports.emplace(AppPort{name, port.index}, std::move(served));
   }
   return out;

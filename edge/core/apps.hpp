@@ -6,8 +6,8 @@
 // deployment without Marathon data, the labels of most healthy instances apply, so all edge nodes
 // agree without coordination.
 //
-// Routes and backends do not depend on instances. They begin with an app's first task, and last
-// until review_empty_apps() finds that the app is gone.
+// Routes and backends begin with an app's first task, and last until review_empty_apps() finds that
+// the app is gone. Instances decide only between apps that have exactly the same route.
 
 #include <chrono>
 #include <compare>
@@ -28,8 +28,24 @@
 #include "edge/core/rollout.hpp"
 #include "edge/core/routes.hpp"
 #include "edge/core/rules.hpp"
+#include "edge/core/task_versions.hpp"
 
 namespace muster::edge {
+
+/// Why this node cannot connect to an endpoint.
+enum class ConnectFailure : std::uint8_t { none, refused, timeout };
+using ConnectFailures = std::map<Endpoint, ConnectFailure>;
+
+/// Why tasks of an app are not instances of a port. A later value explains more.
+enum class Omission : std::uint8_t {
+  none,
+  suspended,      // the app is scaled to zero, and has no tasks
+  other_version,  // the task's version does not expose the port
+  starting,       // the task has no address yet
+  no_port,        // the task does not declare the port
+  no_vip,         // the VIP in a server template is missing or forbidden
+  denied,         // by network policy
+};
 
 /// One task's endpoint for an app port.
 struct Instance {
@@ -38,6 +54,7 @@ struct Instance {
   bool healthy = false;    // running, and not failing a health check
   bool host_down = false;  // its host is unreachable
   bool draining = false;   // drained in favor of a newer version's instance
+  ConnectFailure failure = ConnectFailure::none;
   friend auto operator<=>(const Instance&, const Instance&) = default;
 };
 
@@ -45,10 +62,10 @@ struct Instance {
 struct ServedPort {
   PortRules rules;
   std::vector<Instance> instances;  // sorted by task
-  /// The endpoints that receive requests. Unreachable hosts are included only if no other instance
+  /// The endpoints that receive requests. Unreachable instances are included only if no other
   /// remains, because failure detection is then more likely to be wrong.
   std::set<Endpoint> serving;
-  bool has_denied_task = false;  // network policy keeps a task out of `instances`
+  Omission omission = Omission::none;
   friend bool operator==(const ServedPort&, const ServedPort&) = default;
 };
 
@@ -61,7 +78,12 @@ class Apps {
 
   explicit Apps(Scope scope);
 
-  void apply(const ClusterDelta&);
+  /// `find` reports which of the changed apps Marathon is removing.
+  void apply(const ClusterDelta&, const AppLookup& find = {});
+  /// Replaces the endpoints that this node cannot connect to.
+  void set_connect_failures(ConnectFailures failures);
+  /// Returns those of the failed endpoints that still belong to a healthy instance.
+  std::set<Endpoint> unreachable_endpoints() const;
   /// Omits the denied instances, also those of this node, which the kernel would not deny. Their
   /// apps get a problem with the label MUSTER_ALLOW. An empty function denies nothing.
   void set_policy_check(PolicyCheck check);
@@ -72,7 +94,10 @@ class Apps {
   std::optional<std::vector<EmptyApp>> consume_empty_apps();
   /// Adds the apps of an earlier run.
   void restore(std::vector<EmptyApp> apps);
+  /// Adds an app that Marathon has scaled to zero, unless it is known.
+  void add_suspended_app(const FrameworkId&, const MarathonApp&);
 
+  const Scope& scope() const noexcept { return scope_; }
   const std::map<AppPort, ServedPort>& ports() const noexcept { return ports_; }
   const Routes& routes() const noexcept { return routes_; }
   Routes& routes() noexcept { return routes_; }
@@ -89,12 +114,16 @@ class Apps {
     std::string id;
     friend auto operator<=>(const Key&, const Key&) = default;
   };
-  using Tasks = std::map<TaskKey, std::shared_ptr<const Task>>;
   struct App {
     std::string name;  // unique among all frameworks
     Tasks tasks;
-    AppMemory memory;  // `source` is null if the app is gone
+    /// Has the app's labels: one of its tasks, or else its last one. Null if the app is gone.
+    std::shared_ptr<const Task> source;
+    bool suspended = false;  // Marathon has scaled it to zero
+    bool deleted = false;    // Marathon no longer lists it
+    std::optional<std::chrono::sys_seconds> empty_since;
     AppRules rules;
+    TaskVersions versions;
     std::vector<VipTarget> protected_vips;  // its entries in protected_vips_
   };
 
@@ -113,20 +142,23 @@ class Apps {
 
   static Key app_key_of(const Task&);
   std::string unique_name(const Key&, const Task&) const;
-  std::shared_ptr<const Task> with_known_labels(std::shared_ptr<const Task>) const;
+  std::shared_ptr<const Task> with_known_labels(const Change<Task>&) const;
   void remove_task(const Task&, bool has_ended, std::set<Key>& touched);
   void apply_vips(const ClusterDelta&, std::set<std::string>& stale);
   void add_vip_users(const VipName&, std::set<std::string>& stale) const;
   void update_app(const Key&, std::set<std::string>& stale);
   void update_apps(const std::set<Key>& keys, std::set<std::string> stale);
-  void update_memory(const Key&, App&);
-  bool review(AppMemory&, const ScheduledApp&, bool marathon_known,
-              std::chrono::sys_seconds now) const;
+  void update_source(const Key&, App&);
+  bool review(App&, const ScheduledApp&, bool marathon_known, std::chrono::sys_seconds now) const;
   void assign_cookies();
-  void index_protected_vips(const Key&, App&, const Task*, std::set<std::string>& stale);
+  void index_protected_vips(const Key&, App&, std::set<std::string>& stale);
+  void add_instances(const App&, const PortRules&, const std::set<TaskId>& draining,
+                     ServedPort&) const;
   void add_vip_instances(const App&, const PortRules&, ServedPort&, AppRules& out) const;
   void disable_unprotected_canaries(AppRules&) const;
   static std::vector<AppVersion> versions_of(const Members&);
+  ServedPort serve(const PortRules&, const Members&, const std::vector<PortMap>&,
+                   AppRules& out) const;
   Merged merge(Members, const std::string& name) const;
   std::vector<Merged> merge_all(const std::string& name) const;
   void refresh(const std::string& name);
@@ -135,6 +167,7 @@ class Apps {
 
   Scope scope_;
   PolicyCheck is_denied_;
+  ConnectFailures connect_failures_;
   std::map<Key, App> apps_;
   std::map<std::string, Key> names_;              // App::name
   std::map<std::string, std::set<Key>> members_;  // by AppRules::name
@@ -144,8 +177,7 @@ class Apps {
   /// The access rules of the exposed ports that back each VIP.
   std::map<VipTarget, std::map<Key, AccessRules>> protected_vips_;
   CanaryAccess canary_access_;
-  std::set<Key> empty_apps_;      // without tasks
-  std::set<Key> unhealthy_apps_;  // have served, and now have only tasks that cannot
+  std::set<Key> empty_apps_;  // without tasks
   bool empty_apps_changed_ = false;
   std::map<AppPort, StickyRoutes> sticky_ports_;
   bool sticky_ports_changed_ = false;

@@ -76,6 +76,11 @@ struct MainSettings {
   bool is_ingress_port(Port port) const noexcept {
     return port.number() == http || port.number() == https || port.number() == app_ids;
   }
+  /// Returns the configuration key that sets one of these ports.
+  std::string setting_of(Port port) const {
+    if (port.number() == http) return "edge.http_port";
+    return port.number() == https ? "edge.https_port" : "edge.app_id_port";
+  }
   friend bool operator==(const MainSettings&, const MainSettings&) = default;
 };
 

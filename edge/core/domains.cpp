@@ -12,17 +12,6 @@ bool is_in_group(std::string_view app, std::string_view group) {
          (app.size() == group.size() || group.ends_with('/') || app[group.size()] == '/');
 }
 
-/// Returns the most specific reservation of a host or host pattern, or null.
-const ReservedDomains::value_type* find_reservation(std::string_view host,
-                                                    const ReservedDomains& domains) {
-  for (;;) {
-    if (const auto found = domains.find(host); found != domains.end()) return &*found;
-    const std::size_t dot = host.find('.');
-    if (dot == std::string_view::npos) return nullptr;
-    host.remove_prefix(dot + 1);
-  }
-}
-
 /// Returns why the app may not have this host, or an empty string if it may.
 std::string refusal_of(std::string_view app, const std::string& host, const PortRules& port,
                        const ReservedDomains& domains) {
@@ -39,6 +28,16 @@ std::string refusal_of(std::string_view app, const std::string& host, const Port
 }
 
 }  // namespace
+
+const ReservedDomains::value_type* find_reservation(std::string_view host,
+                                                    const ReservedDomains& domains) {
+  for (;;) {
+    if (const auto found = domains.find(host); found != domains.end()) return &*found;
+    const std::size_t dot = host.find('.');
+    if (dot == std::string_view::npos) return nullptr;
+    host.remove_prefix(dot + 1);
+  }
+}
 
 std::vector<std::string> reserved_groups_of(std::string_view app, const ReservedDomains& domains) {
   std::vector<std::string> groups;

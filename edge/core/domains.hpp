@@ -10,6 +10,10 @@
 
 namespace muster::edge {
 
+/// Returns the most specific reservation of a host or host pattern, or null.
+const ReservedDomains::value_type* find_reservation(std::string_view host,
+                                                    const ReservedDomains& domains);
+
 /// Returns the reserved groups that contain the app.
 std::vector<std::string> reserved_groups_of(std::string_view app, const ReservedDomains&);
 

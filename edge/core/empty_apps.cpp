@@ -11,8 +11,7 @@ namespace muster::edge {
 namespace {
 
 std::string line_of(const EmptyApp& app) {
-  const AppMemory& memory = app.memory;
-  const Task& task = *memory.source;
+  const Task& task = *app.source;
   std::string line;
   const auto add = [&line](std::string_view key, std::string_view value) {
     line += percent_encode(key) + '=' + percent_encode(value) + ' ';
@@ -20,11 +19,10 @@ std::string line_of(const EmptyApp& app) {
   add("framework", app.framework.str());
   add("id", app.id);
   add("name", app.name);
-  if (memory.from_marathon) add("marathon", memory.suspended ? "suspended" : "active");
-  if (memory.has_served) add("served", "yes");
-  if (memory.empty_since) {
-    add("since", std::to_string(memory.empty_since->time_since_epoch().count()));
-  }
+  if (task.app) add("marathon", app.suspended ? "suspended" : "active");
+  // Without this word, release 0.4.0 would give the route to an app with weaker access rules.
+  add("served", "yes");
+  if (app.empty_since) add("since", std::to_string(app.empty_since->time_since_epoch().count()));
   for (const Port port : task.app->service_ports) add("service", std::to_string(port.number()));
   for (const TaskPort* port : indexed_ports(task.ports, task.app->service_ports.size())) {
     add("port", port->protocol);
@@ -41,6 +39,7 @@ std::optional<EmptyApp> read_empty_app(std::string_view line) {
   EmptyApp app;
   MarathonApp definition;
   Task task;
+  bool from_marathon = false;
   for (const std::string_view word : split(line)) {
     const std::size_t equals = word.find('=');
     if (equals == std::string_view::npos) return std::nullopt;
@@ -51,12 +50,11 @@ std::optional<EmptyApp> read_empty_app(std::string_view line) {
     if (*key == "id") app.id = definition.id = *value;
     if (*key == "name") app.name = *value;
     if (*key == "marathon") {
-      app.memory.from_marathon = true;
-      app.memory.suspended = *value == "suspended";
+      from_marathon = true;
+      app.suspended = *value == "suspended";
     }
-    if (*key == "served") app.memory.has_served = true;
     if (const auto seconds = parse_number<std::uint32_t>(*value); seconds && *key == "since") {
-      app.memory.empty_since = std::chrono::sys_seconds{std::chrono::seconds{*seconds}};
+      app.empty_since = std::chrono::sys_seconds{std::chrono::seconds{*seconds}};
     }
     if (const auto port = Port::parse(*value); port && *key == "service") {
       definition.service_ports.push_back(*port);
@@ -68,8 +66,12 @@ std::optional<EmptyApp> read_empty_app(std::string_view line) {
     keep_edge_label(*key, *value, definition.labels);
   }
   if (app.id.empty() || app.name.empty()) return std::nullopt;
-  task.app = Shared{std::move(definition)};
-  app.memory.source = std::make_shared<const Task>(std::move(task));
+  if (from_marathon) {
+    task.app = Shared{std::move(definition)};
+  } else {
+    task.edge_labels = Shared{std::move(definition.labels)};
+  }
+  app.source = std::make_shared<const Task>(std::move(task));
   return app;
 }
 

@@ -1,8 +1,7 @@
 #pragma once
 
-// Apps keep their routes without instances. The cluster state shows neither an app without tasks,
-// nor whether an unhealthy app has served before. Each edge node therefore saves these apps in a
-// file next to HAProxy's configuration.
+// Apps keep their routes without instances. The cluster state does not show an app without tasks,
+// so each edge node saves these apps in a file next to HAProxy's configuration.
 
 #include <chrono>
 #include <cstddef>
@@ -23,24 +22,18 @@ inline constexpr std::size_t kMaxEmptyApps = 10'000;
 /// Marathon's information about an app. `definition` is null if Marathon does not list the app.
 struct ScheduledApp {
   const MarathonApp* definition = nullptr;
-  bool suspended = false;  // scaled to zero instances
-};
-
-/// The state that outlives an app's tasks.
-struct AppMemory {
-  /// The source of the app's labels and ports: one of its current tasks, or else its last one.
-  std::shared_ptr<const Task> source;
-  bool from_marathon = false;  // Marathon has listed the app, and decides when it is gone
-  bool has_served = false;
-  bool suspended = false;
-  std::optional<std::chrono::sys_seconds> empty_since = {};
+  bool suspended = false;     // scaled to zero instances
+  bool has_app_list = false;  // the apps of this framework's Marathon are known
 };
 
 struct EmptyApp {
   FrameworkId framework;
   std::string id;
   std::string name;
-  AppMemory memory;
+  /// Has the labels and ports of the app's last task. Task::app is set if Marathon listed the app.
+  std::shared_ptr<const Task> source;
+  bool suspended = false;
+  std::optional<std::chrono::sys_seconds> empty_since = {};
 };
 
 /// Returns Marathon's labels for the task's app, or else the task's own labels.

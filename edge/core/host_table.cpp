@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "base/text.hpp"
+#include "edge/core/access_rules.hpp"
 #include "edge/core/canaries.hpp"
 
 namespace muster::edge {
@@ -14,10 +15,12 @@ constexpr std::size_t kNoClaim = std::numeric_limits<std::size_t>::max();
 /// The combined effect of all rules that match a prefix. Claims are identified by index.
 struct Match {
   std::size_t first = kNoClaim;
+  std::size_t target = kNoClaim;    // `first`, or its successor
   std::size_t guard = kNoClaim;     // the first that has AUTH
   std::size_t redirect = kNoClaim;  // the first that redirects to HTTPS
 
   Match& operator|=(const Match& other) {
+    if (other.first < first) target = other.target;
     first = std::min(first, other.first);
     guard = std::min(guard, other.guard);
     redirect = std::min(redirect, other.redirect);
@@ -44,14 +47,19 @@ void inherit(Matches& matches) {
 class HostTableBuilder {
  public:
   HostTableBuilder(const std::string& host, const std::vector<const Claim*>& claims,
-                   std::size_t host_claims, const std::set<AppPort>& standby)
+                   std::size_t host_claims, const std::set<AppPort>& absent)
       : host_{host}, claims_{claims}, host_claims_{host_claims} {
-    std::set<PathPrefix> active;  // the paths of apps that standby ports yield to
-    for (const bool yields : {false, true}) {
-      for (std::size_t i = 0; i < claims.size(); ++i) {
-        if ((claims[i]->rules->standby || standby.contains(claims[i]->to)) == yields) {
-          add_matches(i, yields, active);
-        }
+    std::map<PathPrefix, std::vector<const Claim*>> rivals;
+    for (std::size_t i = 0; i < host_claims; ++i) {
+      for (const PathPrefix& path : paths_of(*claims[i]->rules)) {
+        rivals[canonical(path)].push_back(claims[i]);
+      }
+    }
+    for (std::size_t i = 0; i < claims.size(); ++i) {
+      for (const PathPrefix& path : paths_of(*claims[i]->rules)) {
+        add_match(i, path,
+                  i < host_claims ? find_successor(*claims[i], rivals[canonical(path)], absent)
+                                  : *claims[i]);
       }
     }
     inherit(exact_);
@@ -75,17 +83,21 @@ class HostTableBuilder {
     return rules.paths.empty() ? root : rules.paths;
   }
 
-  void add_matches(std::size_t index, bool yields, std::set<PathPrefix>& active) {
-    const PortRules& rules = *claims_[index]->rules;
+  /// `-i /` matches every path, like `/`.
+  static PathPrefix canonical(const PathPrefix& path) {
+    return {path.text, path.any_case && path.text != "/"};
+  }
+
+  /// A successor takes the claim's rank too, so that no less specific route comes between them.
+  void add_match(std::size_t index, const PathPrefix& path, const Claim& successor) {
+    const PortRules& rules = *successor.rules;
+    const auto target =
+        &successor == claims_[index]
+            ? index
+            : static_cast<std::size_t>(std::ranges::find(claims_, &successor) - claims_.begin());
     const bool redirects = rules.redirect_to_https && !rules.dedicated.tls_passthrough;
-    const Match match{index, rules.dedicated.auth ? index : kNoClaim, redirects ? index : kNoClaim};
-    const bool is_active =
-        index < host_claims_ && !yields && !rules.canary_percent && !claims_[index]->to.app.empty();
-    for (const PathPrefix& path : paths_of(rules)) {
-      if (yields && index < host_claims_ && active.contains(path)) continue;
-      if (is_active) active.insert(path);
-      matches_of(path)[path.text] |= match;
-    }
+    matches_of(path)[path.text] |= Match{index, target, rules.dedicated.auth ? target : kNoClaim,
+                                         redirects ? target : kNoClaim};
   }
 
   void record_override(const Claim& affected, std::size_t by, const char* label) {
@@ -94,19 +106,18 @@ class HostTableBuilder {
     out_.overrides.insert({affected.to, claims_[by]->to, label});
   }
 
-  /// `-i /` matches every path, like `/`.
   Matches& matches_of(const PathPrefix& path) {
-    return path.any_case && path.text != "/" ? any_case_ : exact_;
+    return canonical(path).any_case ? any_case_ : exact_;
   }
 
   /// A passthrough app that wins "/" receives the host's connections, and therefore all its paths.
   void apply_passthrough() {
     const auto root = exact_.find("/");
     if (root == exact_.end()) return;
-    const std::size_t winner = root->second.first;
+    const std::size_t winner = root->second.target;
     if (winner >= host_claims_ || !claims_[winner]->rules->dedicated.tls_passthrough) return;
-    for (auto& [path, match] : exact_) match.first = winner;
-    for (auto& [path, match] : any_case_) match.first = winner;
+    for (auto& [path, match] : exact_) match.first = match.target = winner;
+    for (auto& [path, match] : any_case_) match.first = match.target = winner;
   }
 
   Matches::const_iterator zone_of(std::string_view path) const {
@@ -129,7 +140,7 @@ class HostTableBuilder {
       key = inside(zone);
     }
     if (match.first >= host_claims_) return;  // the lookup falls back to the wildcard
-    const Claim& first = *claims_[match.first];
+    const Claim& first = *claims_[match.target];
     Route route{
         first.to, match.redirect != kNoClaim || first.rules->redirect_to_https, std::nullopt, {}};
     if (!first.rules->redirect_to_https)
@@ -141,7 +152,7 @@ class HostTableBuilder {
     route.literal_path =
         is_ambiguous_path(path) || (zone != any_case_.end() && is_ambiguous_path(zone->first));
     if (path == "/" && zone == any_case_.end()) route.root_redirect = first.rules->root_redirect;
-    canaries_.attach(match.first, route);
+    canaries_.attach(match.target, route);
     out_.paths.emplace(key + path, std::move(route));
   }
 
@@ -172,8 +183,8 @@ class HostTableBuilder {
       const bool any_case = &matches_of(path) == &any_case_;
       const auto other = any_case ? exact_.find("/") : zone_of(path.text);
       if (other != (any_case ? exact_.end() : any_case_.end())) match |= other->second;
-      if (match.first == index || canaries_.find(match.first) == &claim) return;
-      out_.shadowed.push_back({claim.to, claims_[match.first]->to, host_ + path.text});
+      if (match.target == index || canaries_.find(match.target) == &claim) return;
+      out_.shadowed.push_back({claim.to, claims_[match.target]->to, host_ + path.text});
     };
     for (const PathPrefix& path : paths_of(*claim.rules)) check_path(path);
   }
@@ -190,8 +201,26 @@ class HostTableBuilder {
 }  // namespace
 
 HostTable make_host_table(const std::string& host, const std::vector<const Claim*>& claims,
-                          std::size_t host_claims, const std::set<AppPort>& standby) {
-  return HostTableBuilder{host, claims, host_claims, standby}.make();
+                          std::size_t host_claims, const std::set<AppPort>& absent) {
+  return HostTableBuilder{host, claims, host_claims, absent}.make();
+}
+
+const Claim& find_successor(const Claim& claim, const std::vector<const Claim*>& rivals,
+                            const std::set<AppPort>& absent) {
+  const auto availability_of = [&absent](const Claim& one) {
+    return absent.contains(one.to) ? Availability::none : one.rules->availability;
+  };
+  const Claim* best = &claim;
+  for (const Claim* rival : rivals) {
+    if (availability_of(*best) == Availability::usable) break;
+    // HAProxy itself turns to a canary, and a domain's boundary is no app.
+    if (rival->rules->canary_percent || rival->to.app.empty()) continue;
+    if (availability_of(*rival) < availability_of(*best) &&
+        is_at_least_as_strict(*rival->rules, *claim.rules)) {
+      best = rival;
+    }
+  }
+  return *best;
 }
 
 }  // namespace muster::edge

@@ -19,9 +19,15 @@ struct HostTable {
 };
 
 /// `claims` is in order of precedence: the first `host_claims` belong to the host, and the rest to
-/// its wildcard. `standby` lists ports that are treated like those with PortRules::standby.
+/// its wildcard. The `absent` ports have no backend, and count as unavailable.
 HostTable make_host_table(const std::string& host, const std::vector<const Claim*>& claims,
-                          std::size_t host_claims, const std::set<AppPort>& standby);
+                          std::size_t host_claims, const std::set<AppPort>& absent);
+
+/// Returns the claim that serves a route in place of `claim`, or `claim` itself. The `rivals` have
+/// exactly the same route, and are in order of precedence. The successor is the most available one
+/// whose access rules are not weaker.
+const Claim& find_successor(const Claim& claim, const std::vector<const Claim*>& rivals,
+                            const std::set<AppPort>& absent);
 
 /// Returns the entry whose key is the longest prefix of `text`.
 template <class Map>

@@ -15,6 +15,7 @@ struct BackendDemand {
   BackendSpec spec;
   std::size_t instances = 0;
   bool hsts = false;
+  Availability availability = Availability::usable;
   friend auto operator<=>(const BackendDemand&, const BackendDemand&) = default;
 };
 

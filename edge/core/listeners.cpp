@@ -90,7 +90,10 @@ bool binds_overlap(const Bind& a, const Bind& b, const MainSettings& settings) {
 }
 
 std::string reservation_reason(const Bind& bind, const MainSettings& settings) {
-  if (settings.is_ingress_port(bind.port)) return "it belongs to the ingress; use a different port";
+  if (settings.is_ingress_port(bind.port)) {
+    return "it belongs to the ingress; use a different port, or change " +
+           settings.setting_of(bind.port);
+  }
   for (const NodeListener& listener : settings.node_listeners) {
     if (listener.ports.contains(bind.port) &&
         listens_on(listen_addresses(bind, settings), listener.address)) {

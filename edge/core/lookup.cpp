@@ -1,11 +1,36 @@
 #include "edge/core/lookup.hpp"
 
+#include <algorithm>
+#include <array>
 #include <iterator>
+#include <span>
 
+#include "base/text.hpp"
 #include "edge/core/host_patterns.hpp"
+#include "edge/core/host_table.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
 namespace {
+
+// Some servers ignore the parameters of a segment, merge slashes, or take a backslash for a slash.
+/// The spellings of dot segments, in a decoded path that has a slash appended.
+constexpr auto kDotSegments =
+    std::to_array<std::string_view>({"/./", "/../", "/..;", "/.;", "/..\\", "\\.."});
+/// Only a path with one of these can select another route after normalization.
+constexpr auto kUnusualSpellings = std::to_array<std::string_view>({"%", "//", ";", "\\"});
+constexpr std::size_t kSegments = 16;  // are normalized; routes with longer paths are implausible
+
+using Patterns = std::span<const std::string_view>;
+
+std::string quoted_patterns(Patterns patterns) {
+  return join(patterns, " ", [](std::string_view one) { return '\'' + std::string{one} + '\''; });
+}
+
+bool contains_any(std::string_view text, Patterns patterns) {
+  return std::ranges::any_of(
+      patterns, [text](std::string_view one) { return text.find(one) != std::string_view::npos; });
+}
 
 std::string map_path(std::string_view directory, std::string_view map) {
   return std::string{directory} + '/' + std::string{map};
@@ -39,13 +64,24 @@ std::string host_lookup_lines(const std::string& rule, std::string_view host,
   return out + set_route + "str(*)" + in_zones;
 }
 
+/// Evaluates host_lookup_lines().
+const Route* match_host(const Routes::Tables& tables, const std::string& name,
+                        std::string_view path) {
+  for (const std::string& candidate : matching_hosts(name)) {
+    const auto zone = find_longest(tables.zones, candidate + ascii_lower(path));
+    if (zone == tables.zones.end()) continue;
+    const auto route = find_longest(tables.paths, zone->second + std::string{path});
+    if (route != tables.paths.end()) return &route->second;
+  }
+  return nullptr;
+}
+
 /// Returns the rules that reject a request if the app might read its path as that of another route.
 /// Apps differ in how they treat escapes and repeated slashes, so the path is forwarded unchanged.
 /// It must select the same route after decoding, and must not contain dot segments.
 std::string ambiguous_path_lines(std::string_view directory) {
   // Rebuilds txn.decoded from its segments, if it contains one of the `triggers`.
   const auto rebuild = [](const std::string& filter, const char* triggers) {
-    constexpr std::size_t kSegments = 16;  // routes with longer paths are implausible
     std::string format;
     for (std::size_t i = 1; i <= kSegments; ++i) {
       format += "/%[var(txn.decoded),word(" + std::to_string(i) + R"(,/\\))" + filter + ']';
@@ -54,18 +90,37 @@ std::string ambiguous_path_lines(std::string_view directory) {
            "' if { var(txn.decoded) -m sub " + triggers + " }\n";
   };
   const std::string reject = "  http-request deny deny_status 400 if { var(txn.route) -m found } ";
-  // Some servers ignore the parameters of a segment, merge slashes, or take a backslash for a
-  // slash.
   return "  http-request set-var(txn.decoded) path,url_dec\n" +
          (reject + "{ path -m sub % } !{ var(txn.decoded) -m found }\n") +
-         (reject + R"({ var(txn.decoded) -m sub '/..;' '/.;' '/..\' '\..' })" + '\n') +
-         (reject + "{ var(txn.decoded),concat(/) -m sub /./ /../ }\n") +
+         (reject + "{ var(txn.decoded),concat(/) -m sub " + quoted_patterns(kDotSegments) +
+          " }\n") +
          rebuild(",field(1,;)", ";") + rebuild("", R"(// '\')") +
-         "  http-request set-var(txn.decoded_route) var(txn.route) if" +
-         R"( !{ path -m sub % // ; '\' } || { var(txn.route),field(2,|) -m end l })" + '\n' +
+         "  http-request set-var(txn.decoded_route) var(txn.route) if !{ path -m sub " +
+         quoted_patterns(kUnusualSpellings) + " } || { var(txn.route),field(2,|) -m end l }\n" +
          host_lookup_lines("  http-request", "req.hdr(host)", directory, false,
                            {"txn.decoded", "txn.decoded_route"}) +
          reject + "!{ var(txn.route),strcmp(txn.decoded_route) -m int eq 0 }\n";
+}
+
+/// Evaluates ambiguous_path_lines() for a request that has matched `route`.
+bool is_ambiguous(const Routes::Tables& tables, const std::string& name, std::string_view path,
+                  const Route& route) {
+  std::optional<std::string> decoded = percent_decode(path);
+  if (!decoded || contains_any(*decoded + '/', kDotSegments)) return true;
+  if (route.literal_path || !contains_any(path, kUnusualSpellings)) return false;
+  const auto rebuild = [&decoded](std::string_view terminators) {
+    std::vector<std::string_view> segments = split(*decoded, "/\\");
+    segments.resize(kSegments);
+    decoded = '/' + join(segments, "/", [terminators](std::string_view segment) {
+                return segment.substr(0, segment.find_first_of(terminators));
+              });
+  };
+  if (decoded->find(';') != std::string::npos) rebuild(";");
+  if (decoded->find("//") != std::string::npos || decoded->find('\\') != std::string::npos) {
+    rebuild("");
+  }
+  const Route* const normalized = match_host(tables, name, *decoded);
+  return normalized == nullptr || *normalized != route;
 }
 
 /// A Host header with the HTTP port gets the HTTPS port. Any other port belongs to a load balancer.
@@ -118,6 +173,26 @@ std::string_view single_route_host(const std::map<std::string, Route>& paths,
   return key.substr(0, key.size() - 1);
 }
 
+Lookup look_up(const Routes::Tables& tables, std::string_view host, std::string_view path,
+               bool tls) {
+  constexpr auto kAcmeExceptions = std::to_array<std::string_view>({"..", "%"});
+  if (path.starts_with(kAcmePath) && !contains_any(path, kAcmeExceptions)) {
+    for (const char* any_host : {"*", "*>"}) {
+      const auto route = tables.paths.find(any_host + std::string{kAcmePath});
+      if (route != tables.paths.end()) return {&route->second};
+    }
+  }
+  std::string name = ascii_lower(host.substr(0, host.find_first_of(":/>")));
+  while (name.ends_with('.')) name.pop_back();
+  const auto root = tables.paths.find(name + '/');
+  if (root != tables.paths.end() && !single_route_host(tables.paths, root).empty() &&
+      (tls || !root->second.to_https)) {
+    return {&root->second};
+  }
+  const Route* const route = match_host(tables, name, path);
+  return {route, route != nullptr && is_ambiguous(tables, name, path, *route)};
+}
+
 // The first lookup resolves most requests, in 1 µs of CPU. The rules avoid regular expressions,
 // which HAProxy cannot compile when it validates them in muster's unit.
 std::string route_lookup_lines(std::string_view directory, bool tls, RedirectPorts ports) {
@@ -132,7 +207,9 @@ std::string route_lookup_lines(std::string_view directory, bool tls, RedirectPor
   };
   return acme_lookup_line(directory) + single_route_line("req.fhdr(host,1)") +
          single_route_line("req.hdr(host),field(1,:/>),rtrim(.),lower") +
-         "  http-request set-var(txn.path) path\n" +
+         // `OPTIONS *` and `GET http://HOST` have no path.
+         "  http-request set-var(txn.path) path\n"
+         "  http-request set-var(txn.path) str(/) if !{ var(txn.path) -m found }\n" +
          host_lookup_lines("  http-request", "req.hdr(host)", directory, false) +
          ambiguous_path_lines(directory) + (tls ? std::string{} : redirect_lines(ports));
 }

@@ -33,6 +33,16 @@ std::string route_text(const Route&, std::string_view backend, std::string_view 
 std::string_view single_route_host(const std::map<std::string, Route>& paths,
                                    std::map<std::string, Route>::const_iterator entry);
 
+/// The outcome of route_lookup_lines() for one request.
+struct Lookup {
+  /// Null if no rule matches. Route::to has no app for an unused host in a reserved domain.
+  const Route* route = nullptr;
+  bool is_ambiguous = false;  // the request gets status 400 because of its path
+};
+
+/// Evaluates the rules of route_lookup_lines(). `host` may include a port.
+Lookup look_up(const Routes::Tables&, std::string_view host, std::string_view path, bool tls);
+
 struct RedirectPorts {
   std::uint16_t http = 80;
   std::uint16_t https = 443;

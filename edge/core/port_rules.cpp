@@ -433,6 +433,7 @@ class PortReader {
     std::ranges::move(parsed.frontend_settings, std::back_inserter(dedicated.frontend_settings));
     std::ranges::move(parsed.server_options, std::back_inserter(dedicated.server_options));
     std::ranges::move(parsed.vips, std::back_inserter(rules_.vips));
+    if (parsed.server_port) rules_.server_port = parsed.server_port;
     apply_balance(trim(parsed.balance));
   }
 

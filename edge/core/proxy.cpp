@@ -1,6 +1,7 @@
 #include "edge/core/proxy.hpp"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "edge/core/listeners.hpp"
@@ -114,7 +115,7 @@ bool Proxy::update_demand(const Apps& apps, const AppPort& port) {
   }
   const PortRules& rules = served->second.rules;
   const BackendDemand demand{backend_spec_of(port, rules), served->second.serving.size(),
-                             rules.hsts};
+                             rules.hsts, rules.availability};
   if (is_excluded(port, demand.spec)) return false;
   if (rules.dedicated.tls_passthrough) {
     if (std::string conflict = passthrough_conflict(settings_); !conflict.empty()) {
@@ -125,6 +126,9 @@ bool Proxy::update_demand(const Apps& apps, const AppPort& port) {
   }
   const auto [known, fresh] = demands_.try_emplace(port, demand);
   if (known->second.hsts != demand.hsts) send_maps_ = true;
+  // Routes reports no change if the port replaces one that has instances but no backend.
+  const bool has_absent_ports = !layout_.waiting.empty() || !excluded_.empty();
+  if (has_absent_ports && known->second.availability != demand.availability) send_maps_ = true;
   if (fresh || known->second.spec != demand.spec) {
     known->second = demand;
     return true;
@@ -195,8 +199,12 @@ std::vector<std::string> Proxy::apply_changes(const Apps& apps) {
   std::vector<std::string> commands;
   if (relayout) {
     layout_ = plan_layout(state_.backends, owners_, demands_);
-    owners_.clear();
-    for (const auto& [port, backend] : layout_.now) owners_.emplace(backend, port);
+    const auto previous = std::exchange(owners_, {});
+    for (const auto& [port, backend] : layout_.now) {
+      owners_.emplace(backend, port);
+      const auto known = previous.find(backend);
+      if (known == previous.end() || known->second != port) reassigned_.push_back(backend);
+    }
     owners_changed_ = true;
     for (const auto& [port, demand] : demands_) place_port(apps, port, commands);
     write_all_ = true;
@@ -213,6 +221,8 @@ std::vector<std::string> Proxy::apply_changes(const Apps& apps) {
     write_maps_ = true;
   }
   if (relayout) drain_unassigned_backends(commands);
+  // A backend keeps its last server until the maps have moved its routes to another app.
+  std::ranges::stable_partition(commands, std::not_fn(is_deactivation));
   return commands;
 }
 
@@ -230,22 +240,26 @@ void Proxy::send_maps(const Apps& apps, std::vector<std::string>& commands) {
   state_.maps = std::move(maps);
 }
 
-std::map<std::string, Map, std::less<>> Proxy::maps_of(const Apps& apps,
-                                                       const Assignment& places) const {
-  std::map<std::string, Map, std::less<>> maps;
-  // Ports that are excluded or wait for a reload have no backend. They keep only the routes that no
-  // other app has.
+/// Ports that are excluded or wait for a reload have no backend, so other apps can replace them.
+Routes::Tables Proxy::routes_for(const Apps& apps, const Assignment& places) {
   std::set<AppPort> absent;
   for (const auto& [port, served] : apps.ports()) {
     if (!places.contains(port)) absent.insert(absent.end(), port);
   }
+  return apps.routes().without_instances(absent);
+}
+
+std::map<std::string, Map, std::less<>> Proxy::maps_of(const Apps& apps,
+                                                       const Assignment& places) const {
+  std::map<std::string, Map, std::less<>> maps;
   const auto backend_of = [&places](const AppPort& port) {
     const auto place = places.find(port);
     return place == places.end() ? kNoBackend : std::string_view{place->second};
   };
-  const Routes::Tables adjusted =
-      absent.empty() ? Routes::Tables{} : apps.routes().with_standby(absent);
-  const Routes::Tables& routes = absent.empty() ? apps.routes().tables() : adjusted;
+  const bool has_all = std::ranges::equal(
+      places, apps.ports(), [](const auto& a, const auto& b) { return a.first == b.first; });
+  const Routes::Tables adjusted = has_all ? Routes::Tables{} : routes_for(apps, places);
+  const Routes::Tables& routes = has_all ? apps.routes().tables() : adjusted;
   maps[std::string{kZonesMap}] = routes.zones;
   Map& paths = maps[std::string{kPathsMap}];
   Map& hosts = maps[std::string{kHostsMap}];
@@ -311,15 +325,20 @@ std::string Proxy::claim_bind(const AppPort& port, const PortRules& rules) {
   return {};
 }
 
-/// Overlapping listeners would share connections, so the first app by name wins. Canaries and
-/// standby ports come last.
+/// Overlapping listeners would share connections, so the first app by name wins. Canaries, and
+/// ports that Routes does not select, come last.
 void Proxy::assign_binds(const Apps& apps) {
   wanted_binds_.clear();
   closed_ports_.clear();
   bool needs_https = !settings_.crt_list.empty();
+  const std::map<Bind, AppPort>& owners = apps.routes().ports();
   for (const bool yielding : {false, true}) {
     for (const auto& [port, served] : apps.ports()) {
-      if (served.rules.yields_service_port() != yielding || excluded_.contains(port)) continue;
+      const PortRules& rules = served.rules;
+      const bool yields =
+          rules.canary_percent ||
+          (rules.port && owners.at({*rules.port, rules.dedicated.bind_address}) != port);
+      if (yields != yielding || excluded_.contains(port)) continue;
       needs_https = needs_https || served.rules.dedicated.tls_passthrough;
       if (!served.rules.port) continue;
       std::string reason = claim_bind(port, served.rules);

@@ -113,6 +113,10 @@ class Proxy {
     std::size_t missing = 0;  // instances without a slot
   };
   Placement placement_of(const AppPort& port) const;
+  /// Returns the routes of the running process.
+  Routes::Tables current_routes(const Apps& apps) const { return routes_for(apps, layout_.now); }
+  /// Returns the backends of the running process that have got a new app since the last call.
+  std::vector<std::string> consume_reassigned_backends() { return std::exchange(reassigned_, {}); }
   const Backends& backends() const noexcept { return state_.backends; }
   /// Returns the app port that each backend is assigned to.
   const std::map<std::string, AppPort>& owners() const noexcept { return owners_; }
@@ -139,6 +143,7 @@ class Proxy {
   void place_port(const Apps& apps, const AppPort& port, std::vector<std::string>& commands);
   void drain_unassigned_backends(std::vector<std::string>& commands);
   std::map<std::string, Map, std::less<>> maps_of(const Apps& apps, const Assignment& places) const;
+  static Routes::Tables routes_for(const Apps& apps, const Assignment& places);
   void send_maps(const Apps& apps, std::vector<std::string>& commands);
   std::string backend_file(const Apps& apps, const std::string& backend, const AppPort* port) const;
   std::string port_text(const AppPort& port, const PortRules& rules, const std::string& backend,
@@ -152,6 +157,7 @@ class Proxy {
   std::map<AppPort, std::string> closed_ports_;
   HaproxyState state_;
   std::map<std::string, AppPort> owners_;
+  std::vector<std::string> reassigned_;
   std::map<AppPort, BackendDemand> demands_;
   std::map<AppPort, std::size_t> unplaced_instances_;
   std::map<AppPort, ExcludedPort> pending_exclusions_;  // since the last reconcile()

@@ -1,9 +1,11 @@
 #include "edge/core/rollout.hpp"
 
 #include <algorithm>
+#include <chrono>
 #include <set>
-#include <tuple>
 #include <utility>
+
+#include "base/text.hpp"
 
 namespace muster::edge {
 namespace {
@@ -15,8 +17,38 @@ struct MergedVersions {
   std::size_t healthy = 0;
 };
 
+/// Returns a key that sorts ISO 8601 timestamps by time. Without an offset, they count as UTC.
+/// Other text sorts before them, alphabetically.
+std::pair<std::int64_t, std::string> time_key(std::string_view text) {
+  using namespace std::chrono;
+  constexpr std::size_t kDateLength = 10;
+  const std::size_t zone = std::min(text.find_first_of("Zz+-", kDateLength), text.size());
+  const std::size_t fraction = std::min(text.find('.'), zone);
+  std::vector<int> fields;
+  for (const std::string_view field : split(text.substr(0, fraction), "-:Tt ")) {
+    fields.push_back(parse_number<std::uint16_t>(field).value_or(0));
+  }
+  if (fields.size() < 3) return {0, std::string{text}};
+  fields.resize(6);
+  const sys_days date{year{fields[0]} / fields[1] / fields[2]};
+  std::string offset{text.substr(zone)};  // "+02:00", "+0200" or "+02"
+  std::erase(offset, ':');
+  offset.resize(5, '0');
+  const auto two_digits = [&offset](std::size_t at) {
+    return parse_number<int>(offset.substr(at, 2)).value_or(0);
+  };
+  const minutes shift =
+      (hours{two_digits(1)} + minutes{two_digits(3)}) * (offset[0] == '-' ? -1 : 1);
+  const sys_seconds time =
+      date + hours{fields[3]} + minutes{fields[4]} + seconds{fields[5]} - shift;
+  std::string decimals{text.substr(fraction, zone - fraction)};
+  decimals.erase(decimals.find_last_not_of(".0") + 1);
+  return {time.time_since_epoch().count(), std::move(decimals)};
+}
+
 bool was_scaled_later(const Deployment& old, const Deployment& next) {
-  return next.permanent && !next.scaled_at.empty() && old.scaled_at > next.scaled_at;
+  return next.permanent && !next.scaled_at.empty() &&
+         time_key(old.scaled_at) > time_key(next.scaled_at);
 }
 
 }  // namespace
@@ -25,12 +57,13 @@ RolloutPlan plan_rollout(std::span<const AppVersion> versions) {
   std::vector<std::size_t> order(versions.size());
   for (std::size_t i = 0; i < order.size(); ++i) order[i] = i;
   std::ranges::sort(order, {}, [&versions](std::size_t i) {
-    return std::tie(versions[i].deployment.started_at, versions[i].app);
+    return std::pair{time_key(versions[i].deployment.started_at), versions[i].app};
   });
 
   const auto start_with = [&versions](std::size_t i) {
     const AppVersion& one = versions[i];
-    return MergedVersions{i, {one.tasks.begin(), one.tasks.end()}, one.healthy};
+    return MergedVersions{
+        i, {one.tasks.begin(), one.tasks.end()}, one.is_retired ? 0 : one.healthy};
   };
   const auto deployment_of = [&versions](const MergedVersions& side) -> const Deployment& {
     return versions[side.leader].deployment;
@@ -40,8 +73,9 @@ RolloutPlan plan_rollout(std::span<const AppVersion> versions) {
   for (const std::size_t i : std::span{order}.subspan(1)) {
     MergedVersions next = start_with(i);
     if (was_scaled_later(deployment_of(old), deployment_of(next))) std::swap(old, next);
-    const bool peers = !deployment_of(next).permanent &&
-                       deployment_of(old).started_at == deployment_of(next).started_at;
+    const bool peers =
+        !deployment_of(next).permanent &&
+        time_key(deployment_of(old).started_at) == time_key(deployment_of(next).started_at);
     const std::size_t all = old.tasks.size() + next.healthy;
     const std::size_t target = deployment_of(next).target;
     std::size_t surplus =
@@ -54,6 +88,10 @@ RolloutPlan plan_rollout(std::span<const AppVersion> versions) {
     old.healthy += next.healthy;
   }
   out.leader = old.leader;
+  for (const AppVersion& version : versions) {
+    if (!version.is_retired || old.healthy == 0) continue;
+    out.draining.insert(out.draining.end(), version.tasks.begin(), version.tasks.end());
+  }
   std::ranges::sort(out.draining);
   out.draining.erase(std::unique(out.draining.begin(), out.draining.end()), out.draining.end());
   return out;

@@ -16,6 +16,7 @@ struct AppVersion {
   Deployment deployment;
   std::vector<TaskId> tasks;  // running tasks
   std::size_t healthy = 0;    // number of healthy tasks
+  bool is_retired = false;    // Marathon has deleted the app, or scaled it to zero
 };
 
 struct RolloutPlan {
@@ -26,7 +27,7 @@ struct RolloutPlan {
 /// Decides how the apps of a deployment group share a backend. The oldest version leads, and its
 /// tasks are drained in ID order as newer tasks become healthy. If both versions are permanent, the
 /// most recently scaled one is the newer. Apps with the same start time are peers, and drain
-/// nothing. `versions` must not be empty.
+/// nothing. A retired version serves only while no other is healthy. `versions` must not be empty.
 RolloutPlan plan_rollout(std::span<const AppVersion> versions);
 
 }  // namespace muster::edge

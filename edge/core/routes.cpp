@@ -4,9 +4,8 @@
 #include <limits>
 #include <tuple>
 
-#include "base/text.hpp"
-#include "edge/core/host_patterns.hpp"
 #include "edge/core/host_table.hpp"
+#include "edge/core/lookup.hpp"
 
 namespace muster::edge {
 namespace {
@@ -53,15 +52,18 @@ Bind bind_of(const PortRules& rules) {
   return {*rules.port, rules.dedicated.bind_address};
 }
 
-/// Returns the claim that gets a service port, or null if there are none.
-const AppPort* service_port_owner(
-    const std::map<std::string, std::vector<PortRules>, std::less<>>& apps,
-    const std::set<AppPort>& claims, const std::set<AppPort>& standby) {
-  for (const AppPort& claim : claims) {
-    const auto rules = std::ranges::find(apps.at(claim.app), claim.index, &PortRules::index);
-    if (!rules->yields_service_port() && !standby.contains(claim)) return &claim;
+/// Returns the port that gets a service port: the first of `ports` by name, or its successor.
+/// Canaries come last. `ports` must not be empty.
+AppPort service_port_owner(const std::map<std::string, std::vector<PortRules>, std::less<>>& apps,
+                           const std::set<AppPort>& ports, const std::set<AppPort>& absent) {
+  std::vector<Claim> claims;
+  claims.reserve(ports.size());
+  std::vector<const Claim*> rivals;
+  for (const AppPort& port : ports) {
+    const auto rules = std::ranges::find(apps.at(port.app), port.index, &PortRules::index);
+    if (!rules->canary_percent) rivals.push_back(&claims.emplace_back(Claim{port, &*rules}));
   }
-  return claims.empty() ? nullptr : &*claims.begin();
+  return claims.empty() ? *ports.begin() : find_successor(claims.front(), rivals, absent).to;
 }
 
 }  // namespace
@@ -187,7 +189,7 @@ void Routes::add_hosts_below_wildcards(std::set<std::string>& hosts) const {
   }
 }
 
-HostTable Routes::table_of(const std::string& host, const std::set<AppPort>& standby) const {
+HostTable Routes::table_of(const std::string& host, const std::set<AppPort>& absent) const {
   std::vector<const Claim*> claims;
   for (const Claim& claim : hosts_.at(host).claims) claims.push_back(&claim);
   const std::size_t own = claims.size();
@@ -197,7 +199,7 @@ HostTable Routes::table_of(const std::string& host, const std::set<AppPort>& sta
   if (wildcard != hosts_.end()) {
     for (const Claim& claim : wildcard->second.inherited) claims.push_back(&claim);
   }
-  return make_host_table(host, claims, own, standby);
+  return make_host_table(host, claims, own, absent);
 }
 
 void Routes::rebuild(const std::string& host) const {
@@ -210,11 +212,11 @@ void Routes::rebuild(const std::string& host) const {
   if (own->second.claims.empty()) hosts_.erase(own);
 }
 
-Routes::Tables Routes::with_standby(const std::set<AppPort>& standby) const {
+Routes::Tables Routes::without_instances(const std::set<AppPort>& absent) const {
   rebuild_stale_hosts();
   std::set<std::string> hosts;
   std::set<Bind> binds;
-  for (const AppPort& port : standby) {
+  for (const AppPort& port : absent) {
     const auto app = apps_.find(port.app);
     if (app == apps_.end()) continue;
     for (const PortRules& rules : app->second) {
@@ -227,12 +229,12 @@ Routes::Tables Routes::with_standby(const std::set<AppPort>& standby) const {
   Tables out = tables_;
   std::set<std::string> changed;  // unused
   for (const std::string& host : hosts) {
-    HostTable table = table_of(host, standby);
+    HostTable table = table_of(host, absent);
     replace(out.zones, host, std::move(table.zones), changed);
     replace(out.paths, host, std::move(table.paths), changed);
   }
   for (const Bind& bind : binds) {
-    out.ports.insert_or_assign(bind, *service_port_owner(apps_, binds_.at(bind), standby));
+    out.ports.insert_or_assign(bind, service_port_owner(apps_, binds_.at(bind), absent));
   }
   return out;
 }
@@ -240,34 +242,21 @@ Routes::Tables Routes::with_standby(const std::set<AppPort>& standby) const {
 void Routes::rebuild(const Bind& bind) {
   const auto claims = binds_.find(bind);
   const auto known = tables_.ports.find(bind);
-  const AppPort* const first = service_port_owner(apps_, claims->second, {});
-  if (first == nullptr) {
+  if (claims->second.empty()) {
     binds_.erase(claims);
     changes_.ports.insert(bind);
     tables_.ports.erase(known);
     return;
   }
-  if (known != tables_.ports.end() && known->second == *first) return;
-  tables_.ports.insert_or_assign(bind, *first);
+  const AppPort owner = service_port_owner(apps_, claims->second, {});
+  if (known != tables_.ports.end() && known->second == owner) return;
+  tables_.ports.insert_or_assign(bind, owner);
   changes_.ports.insert(bind);
 }
 
 const Route* Routes::find(std::string_view host, std::string_view path) const {
-  if (path.starts_with(kAcmePath)) {
-    for (const char* any_host : {"*", "*>"}) {
-      const auto route = paths().find(any_host + std::string{kAcmePath});
-      if (route != paths().end()) return &route->second;
-    }
-  }
-  std::string name = ascii_lower(host.substr(0, host.find_first_of(":/>")));
-  while (name.ends_with('.')) name.pop_back();
-  for (const std::string& candidate : matching_hosts(name)) {
-    const auto zone = find_longest(zones(), candidate + ascii_lower(path));
-    if (zone == zones().end()) continue;
-    const auto route = find_longest(paths(), zone->second + std::string{path});
-    if (route != paths().end()) return route->second.to.app.empty() ? nullptr : &route->second;
-  }
-  return nullptr;
+  const Route* const route = look_up(tables(), host, path, true).route;
+  return route == nullptr || route->to.app.empty() ? nullptr : route;
 }
 
 std::set<Override> Routes::overrides() const {

@@ -124,8 +124,8 @@ class Routes {
   void erase(std::string_view app);
 
   const Tables& tables() const;
-  /// Returns the tables as if these ports also had PortRules::standby.
-  Tables with_standby(const std::set<AppPort>& standby) const;
+  /// Returns the tables as if these ports had no instances.
+  Tables without_instances(const std::set<AppPort>& absent) const;
   const std::map<std::string, std::string>& zones() const { return tables().zones; }
   const std::map<std::string, Route>& paths() const { return tables().paths; }
   const std::map<Bind, AppPort>& ports() const { return tables().ports; }
@@ -134,7 +134,7 @@ class Routes {
   /// Rebuilds up to `limit` stale hosts ahead of the next read. Returns true if more remain.
   bool rebuild_hosts(std::size_t limit) const;
 
-  /// Returns the route for a request, or null if no rule matches. `host` may include a port.
+  /// Returns the route for a request, or null if no app has one. See also look_up().
   const Route* find(std::string_view host, std::string_view path) const;
   std::vector<Shadowed> shadowed() const;
   std::set<Override> overrides() const;
@@ -153,7 +153,7 @@ class Routes {
 
   void put(std::string app, std::vector<PortRules> ports);
   void add_hosts_below_wildcards(std::set<std::string>& hosts) const;
-  HostTable table_of(const std::string& host, const std::set<AppPort>& standby) const;
+  HostTable table_of(const std::string& host, const std::set<AppPort>& absent) const;
   void rebuild_stale_hosts() const;
   void update_inheritance() const;
   void rebuild(const std::string& host) const;

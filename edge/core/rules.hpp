@@ -61,6 +61,9 @@ struct VipTarget {
   friend auto operator<=>(const VipTarget&, const VipTarget&) = default;
 };
 
+/// What a port's instances can do at present, from best to worst.
+enum class Availability : std::uint8_t { usable, last_resort, none };
+
 /// The configuration that labels request for one port of an app.
 struct PortRules {
   std::size_t index = 0;             // {n} in the label names
@@ -77,13 +80,12 @@ struct PortRules {
   std::string root_redirect;  // redirect target for `/`, or empty
   /// If set, the port receives this share of the requests of another app with the same route.
   std::optional<unsigned> canary_percent;
-  /// The app has not served yet, or is suspended. It yields to apps with exactly the same route.
-  bool standby = false;
+  /// Among ports with exactly the same route, the most available one serves; see find_successor().
+  Availability availability = Availability::usable;
+  std::optional<Port> server_port;  // a server template has this number instead of {port}
   std::vector<VipTarget> vips;
   DedicatedSection dedicated;
 
-  /// Returns true if the port gets its service port only while no other app requests it.
-  bool yields_service_port() const noexcept { return canary_percent || standby; }
   bool needs_dedicated_section() const noexcept { return dedicated != DedicatedSection{}; }
   friend auto operator<=>(const PortRules&, const PortRules&) = default;
 };

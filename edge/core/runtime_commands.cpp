@@ -26,6 +26,10 @@ void append_slot(std::string_view backend, std::size_t index, const Slot& slot, 
   commands.push_back(server + (slot.enabled ? "state ready" : "state maint"));
 }
 
+bool is_deactivation(const std::string& command) {
+  return command.ends_with(" state maint");
+}
+
 void append_map(std::string_view file, const Map& before, const Map& after,
                 std::vector<std::string>& commands) {
   const auto append = [&](const char* what, const std::string& key, const std::string& value) {

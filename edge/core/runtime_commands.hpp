@@ -29,4 +29,7 @@ std::vector<std::string> batch_commands(std::span<const std::string> commands);
 /// Returns the first error in the response to such a line, or an empty string.
 std::string first_command_error(std::string_view response);
 
+/// Returns true for a command of append_slot() that takes a server out of service.
+bool is_deactivation(const std::string& command);
+
 }  // namespace muster::edge

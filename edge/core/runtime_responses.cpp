@@ -126,7 +126,9 @@ std::vector<StatsRow> parse_stats(std::string_view response) {
                     .retries = number(cells["wretr"]),
                     .responses = {},
                     .response_milliseconds = number(cells["rtime"]),
-                    .per_second = number(cells["rate"])};
+                    .per_second = number(cells["rate"]),
+                    .redispatches = number(cells["wredis"]),
+                    .address = Endpoint::parse(cells["addr"])};
     for (const char* name : {"1xx", "2xx", "3xx", "4xx", "5xx"}) {
       const std::string_view cell = cells[std::string{"hrsp_"} + name];
       if (!cell.empty()) counts.responses.emplace(name, number(cell));

@@ -301,10 +301,12 @@ class TemplateReader {
     const std::string& address = words[2];
     if (const auto vip = read_vip_target(address)) {
       out_.vips.push_back(*vip);
-    } else if (!address.starts_with("{host")) {
+    } else if (address.starts_with("{host_ipv4}:") || address.starts_with("{host}:")) {
+      const std::string port = address.substr(address.find(':') + 1);
+      out_.server_port = Port::parse(port);
+      if (!out_.server_port && port != "{port}") return false;
+    } else {
       return false;
-    } else if (address != "{host_ipv4}:{port}" && address != "{host}:{port}") {
-      out_.ignored.emplace_back("server ADDRESS");
     }
     add_server_options(words.subspan(3));
     return true;

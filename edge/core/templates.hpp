@@ -4,6 +4,7 @@
 // is copied verbatim: a known one is regenerated, and an unknown one is ignored and reported. If it
 // may restrict access, the port is disabled instead.
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,6 +20,7 @@ struct Template {
   std::vector<std::string> frontend_settings;  // for DedicatedSection::frontend_settings
   std::vector<std::string> server_options;     // for merge_server_options()
   std::vector<VipTarget> vips;
+  std::optional<Port> server_port;
   std::vector<std::string> bind;   // the arguments of a custom `bind`; not yet validated
   std::string balance;             // not yet validated
   std::vector<std::string> hosts;  // see hosts_of_test()

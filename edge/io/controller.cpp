@@ -34,6 +34,9 @@ constexpr Duration kWriteInterval{500};         // the minimum time between writ
 constexpr Duration kIdleTick{1'000};
 constexpr Duration kBusyTick{100};        // while a write or reload is pending
 constexpr Duration kReviewInterval{500};  // of the apps without tasks
+/// Reading HAProxy's counters takes longer with more backends, so the interval grows with them.
+constexpr Duration kReachabilityInterval{2'000};
+constexpr Duration kReachabilityIntervalPerPort{5};
 constexpr Duration kRepairInterval{2'000};
 constexpr Duration kStateTimeout{15'000};    // the state of 10,000 apps is 7 MB
 constexpr std::size_t kItemsPerSlice = 250;  // hosts or app ports; see kTasksPerSlice
@@ -122,6 +125,7 @@ Edge::Controller::Controller(asio::any_io_executor control, asio::thread_pool& d
 
 Edge::Controller::~Controller() {
   worker_.join();
+  prober_.join();
 }
 
 void Edge::Controller::load_directory() {
@@ -146,6 +150,7 @@ asio::awaitable<void> Edge::Controller::run() {
     co_await apply_deltas();
     if (settings_loaded_ && knowledge_ != ClusterKnowledge::nothing) {
       co_await update_running_process();
+      check_reachability();
       if (proxy_.has_structural_changes()) co_await yield_to_others(control_);
       watch_starts();
       proxy_frozen_ = true;
@@ -160,9 +165,11 @@ asio::awaitable<void> Edge::Controller::run() {
 /// Only this function changes `apps_`, so the rest of an iteration sees a consistent state.
 asio::awaitable<void> Edge::Controller::apply_deltas() {
   if (policy_check_) apps_.set_policy_check(*std::exchange(policy_check_, std::nullopt));
+  if (connect_failures_)
+    apps_.set_connect_failures(*std::exchange(connect_failures_, std::nullopt));
   for (std::size_t tasks = 0; !deltas_.empty();) {
     tasks += deltas_.front().tasks.size();
-    apps_.apply(deltas_.front());
+    apps_.apply(deltas_.front(), options_.find_app);
     deltas_.pop_front();
     if (tasks < kTasksPerSlice) continue;
     tasks = 0;
@@ -171,9 +178,27 @@ asio::awaitable<void> Edge::Controller::apply_deltas() {
   apps_.restore(std::exchange(saved_apps_, {}));
   if (knowledge_ == ClusterKnowledge::nothing || Clock::now() < next_review_) co_return;
   next_review_ = Clock::now() + kReviewInterval;
+  if (options_.suspended_apps) {
+    for (const auto& [framework, app] : options_.suspended_apps()) {
+      apps_.add_suspended_app(framework, *app);
+    }
+  }
   apps_.review_empty_apps(
       options_.find_app, knowledge_ == ClusterKnowledge::all,
       std::chrono::floor<std::chrono::seconds>(std::chrono::system_clock::now()));
+}
+
+void Edge::Controller::check_reachability() {
+  if (!status_.responsive || Clock::now() < next_reachability_check_) return;
+  next_reachability_check_ = TimePoint::max();
+  asio::post(prober_, [this, unreachable = apps_.unreachable_endpoints()] {
+    asio::post(control_, [this, failures = reachability_.run(unreachable)]() mutable {
+      const Duration interval = kReachabilityIntervalPerPort * std::ssize(apps_.ports());
+      next_reachability_check_ = Clock::now() + std::max(kReachabilityInterval, interval);
+      if (!failures.empty()) timer_.cancel();
+      connect_failures_ = std::move(failures);
+    });
+  });
 }
 
 asio::awaitable<void> Edge::Controller::wait() {
@@ -291,9 +316,12 @@ asio::awaitable<void> Edge::Controller::update_running_process() {
   std::vector<std::string> commands = co_await reconcile();
   unfreeze_proxy();
   if (proxy_.consume_owners_changed()) stats_collector_->set_owners(proxy_.owners());
+  std::vector<std::string> reassigned = proxy_.consume_reassigned_backends();
   if (commands.empty() || !status_.responsive) co_return;
   commands_.Increment(static_cast<double>(commands.size()));
-  auto work = [socket = options_.settings.stats_socket, commands = std::move(commands)] {
+  auto work = [socket = options_.settings.stats_socket, commands = std::move(commands),
+               stats = stats_collector_, reassigned = std::move(reassigned)] {
+    stats->skip_counts(reassigned);
     for (const std::string& command : commands) spdlog::debug("edge: {}", command);
     return send_commands(socket, batch_commands(commands));
   };

@@ -18,6 +18,7 @@
 #include "edge/io/config_directory.hpp"
 #include "edge/io/edge.hpp"
 #include "edge/io/port_checker.hpp"
+#include "edge/io/reachability.hpp"
 #include "edge/io/start_watch.hpp"
 
 namespace muster::edge {
@@ -40,6 +41,7 @@ class Edge::Controller {
   boost::asio::awaitable<void> run();
   boost::asio::awaitable<void> apply_deltas();
   void load_directory();
+  void check_reachability();
   boost::asio::awaitable<void> poll_haproxy();
   boost::asio::awaitable<void> read_haproxy_state();
   boost::asio::awaitable<void> find_idle_slots();
@@ -92,6 +94,10 @@ class Edge::Controller {
   std::vector<EmptyApp> saved_apps_;  // likewise
   Apps apps_;
   TimePoint next_review_{};
+  ReachabilityCheck reachability_{options_.settings.stats_socket};  // used on prober_
+  boost::asio::thread_pool prober_{1};               // its probes must not delay commands
+  std::optional<ConnectFailures> connect_failures_;  // not yet applied
+  TimePoint next_reachability_check_{};
   Proxy proxy_;
   bool proxy_frozen_ = false;  // run() is suspended in a computation that depends on proxy_
   std::vector<std::function<void()>> deferred_changes_;

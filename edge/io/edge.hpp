@@ -29,8 +29,10 @@ struct EdgeOptions {
   std::string crt_list;            // lists the valid certificates; may not exist yet
   std::string additions;           // the edge.d directory
   HaproxyPermissions permissions;  // HAProxy's permissions
-  /// Called on the control thread for the apps that have no tasks.
+  /// Called on the control thread, like `suspended_apps`.
   Apps::AppLookup find_app = [](const FrameworkId&, const std::string&) { return ScheduledApp{}; };
+  /// Returns the apps that Marathon has scaled to zero.
+  std::function<std::vector<std::pair<FrameworkId, const MarathonApp*>>()> suspended_apps = {};
   Duration settings_check_interval{5'000};
   /// The interval for retrying rejected files in edge.d, whose cause may have disappeared.
   Duration rejected_retry_interval{60'000};

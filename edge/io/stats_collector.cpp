@@ -46,6 +46,17 @@ void StatsCollector::set_owners(const std::map<std::string, AppPort>& owners) {
   std::erase_if(totals_, [&](const auto& total) { return !served.contains(total.first); });
 }
 
+void StatsCollector::skip_counts(const std::vector<std::string>& backends) {
+  std::vector<std::string> queries = backends;
+  for (std::string& query : queries) query = "show stat " + query + " 2 -1";
+  for (const std::string& line : batch_commands(queries)) {
+    const auto response = query_socket(socket_, line, kScrapeTimeout);
+    if (!response) return;
+    const std::lock_guard lock{mutex_};
+    for (const StatsRow& row : parse_stats(*response)) last_[row.backend] = row;
+  }
+}
+
 void StatsCollector::add(const StatsRow& now) const {
   StatsRow& last = last_[now.backend];
   const auto owner = owners_.find(now.backend);

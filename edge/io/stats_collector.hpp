@@ -36,6 +36,8 @@ class StatsCollector final : public prometheus::Collectable {
 
   /// Sets the app port that each backend is assigned to.
   void set_owners(const std::map<std::string, AppPort>& owners);
+  /// Skips the unread counts of these backends, which belong to their previous apps.
+  void skip_counts(const std::vector<std::string>& backends);
   /// Returns the totals of all served ports, or the previous totals if HAProxy does not respond.
   std::map<AppPort, TrafficTotals> read() const;
   std::vector<prometheus::MetricFamily> Collect() const override;

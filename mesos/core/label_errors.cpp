@@ -6,8 +6,8 @@
 namespace muster::mesos {
 
 void LabelErrors::add(const Problems& problems) {
-  constexpr std::array<std::string_view, 6> kLabelKinds{"vip_label", "vip_policy", "vip_name",
-                                                        "vip_limit", "label_name", "port"};
+  constexpr std::array<std::string_view, 7> kLabelKinds{
+      "vip_label", "vip_policy", "vip_name", "vip_limit", "label_name", "port", kTraefikLabelKind};
   for (const Problem& problem : problems.kept()) {
     if (std::ranges::count(kLabelKinds, problem.kind) == 0) continue;
     const std::size_t closing_quote = problem.where.find('"', problem.where.find('"') + 1);

@@ -4,12 +4,16 @@
 #include <deque>
 #include <map>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/id.hpp"
 #include "base/problems.hpp"
 
 namespace muster::mesos {
+
+/// The Problem::kind of a hint about `traefik.*` labels.
+inline constexpr std::string_view kTraefikLabelKind = "traefik_label";
 
 /// Remembers why labels were ignored, for the diagnosis of an app. Task records contain only the
 /// valid labels.

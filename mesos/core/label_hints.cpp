@@ -66,7 +66,38 @@ std::string similar_muster_label(std::string_view key) {
   return {};
 }
 
+/// Covers the labels of Traefik 1 and 2. The first matching part of the name applies.
+std::string_view traefik_equivalent(std::string_view key) {
+  constexpr auto kEquivalents = std::to_array<std::pair<std::string_view, std::string_view>>({
+      {"traefik.enable", "HAPROXY_GROUP"},
+      {".rule", "HAPROXY_0_VHOST and HAPROXY_0_PATH"},
+      {".priority", "HAPROXY_0_BACKEND_WEIGHT"},
+      {".stick", "HAPROXY_0_STICKY"},
+      {".redirectscheme", "HAPROXY_0_REDIRECT_TO_HTTPS"},
+      {".redirect.entrypoint", "HAPROXY_0_REDIRECT_TO_HTTPS"},
+      {".sslredirect", "HAPROXY_0_REDIRECT_TO_HTTPS"},
+      {".basic", "HAPROXY_0_AUTH"},
+      {"sourcerange", "HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL"},
+      {".stripprefix", "HAPROXY_0_HTTP_BACKEND_PROXYPASS_PATH"},
+      {".passthrough", "HAPROXY_0_SSL_PASSTHROUGH"},
+      {".protocol", "HAPROXY_0_BACKEND_PROTOCOL"},
+      {".server.scheme", "HAPROXY_0_BACKEND_PROTOCOL"},
+      {".port", "the port index in HAPROXY_{n}_VHOST"},
+  });
+  const std::string name = ascii_lower(key);
+  for (const auto& [part, label] : kEquivalents) {
+    if (name.find(part) != std::string::npos) return label;
+  }
+  return "no equivalent";
+}
+
 }  // namespace
+
+std::string traefik_label_hint(const std::vector<std::string_view>& keys) {
+  return "muster ignores Traefik's labels: " + join(keys, ", ", [](std::string_view key) {
+           return in_quotes(key) + " (" + std::string{traefik_equivalent(key)} + ')';
+         });
+}
 
 std::string misspelled_label_hint(std::string_view key, std::string_view value) {
   const std::string_view name = trim(key);

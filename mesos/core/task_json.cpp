@@ -9,6 +9,7 @@
 #include "base/text.hpp"
 #include "base/utf8.hpp"
 #include "mesos/core/json_members.hpp"
+#include "mesos/core/label_errors.hpp"
 #include "mesos/core/label_hints.hpp"
 #include "mesos/core/task_labels.hpp"
 #include "mesos/core/vip_label.hpp"
@@ -379,15 +380,23 @@ void TaskReader::read_labels(dom::element found, TaskInfo& info) {
   Labels edge_labels;
   Labels groups = *info.edge_labels;
   PolicyLabelReader policy;
+  constexpr std::size_t kMaxTraefikLabels = 12;  // that the hint names
+  std::vector<std::string_view> traefik_labels;
   each(labels, "task labels", kMaxLabels, [&](dom::object label, std::size_t) {
     const auto [key, value] = members_of(label, "key", "value");
     const std::string_view raw = as_text(key);
     if (is_edge_label(raw)) return keep_edge_label(raw, as_text(value), edge_labels);
+    if (raw.starts_with("traefik.") && traefik_labels.size() < kMaxTraefikLabels) {
+      traefik_labels.push_back(raw);
+    }
     if (policy.read(raw, as_text(value))) return;
     TaskLabelError fault = parse_task_label(raw, as_text(value), info);
     if (!fault.what.empty()) complain(fault.kind, std::move(fault.what));
     if (!is_task_label(raw)) check_spelling(raw, as_text(value));
   });
+  if (!traefik_labels.empty() && edge_labels.empty()) {
+    complain(kTraefikLabelKind, traefik_label_hint(traefik_labels));
+  }
   policy.add_to(groups, "");
   edge_labels.merge(groups);
   if (!edge_labels.empty()) info.edge_labels = Shared{std::move(edge_labels)};

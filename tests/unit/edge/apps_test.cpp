@@ -80,11 +80,7 @@ TEST_CASE("edge apps: an app without usable instances keeps its route") {
   Cluster cluster;
   Task one = task_of("/shop/web", 1, kWeb);
   cluster.put(one);
-  cluster.put(task_of("/shop/zoo", 2, kWeb));
   Apps apps = apps_of(cluster);
-  CHECK(apps.routes().find("www.example.org", "/")->to.app == "/shop/web");
-  REQUIRE(apps.routes().shadowed().size() == 1);
-  CHECK(apps.routes().shadowed().front().loser.app == "/shop/zoo");
   one.health = Health::unhealthy;
   cluster.put(one);
   apps.apply(cluster.take());

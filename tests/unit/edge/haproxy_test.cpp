@@ -6,6 +6,7 @@
 
 #include <doctest/doctest.h>
 
+#include "edge/core/domains.hpp"
 #include "edge/core/lookup.hpp"
 #include "edge/core/sections.hpp"
 #include "tests/support/seeds.hpp"
@@ -24,6 +25,7 @@ bool skipped() {
 }
 
 std::string name_of(const AppPort& port) {
+  if (port.app.empty()) return std::string{kNoBackend};
   return port.app.substr(1) + '_' + std::to_string(port.index);
 }
 
@@ -120,6 +122,69 @@ TEST_CASE("edge in HAProxy: maps send requests where marathon-lb's own rules do"
       // A path with repeated slashes is rejected if it could match another route.
       const bool ambiguous = request.find("//") != std::string::npos;
       if (!ambiguous || !response.starts_with("HTTP/1.1 400")) REQUIRE(response == expected);
+    }
+  });
+}
+
+std::string unusual_path(Random& random) {
+  static const std::vector<std::string> parts{"/",   "/a", "/A",  "/ab", "/b",  "/b",
+                                              "//",  "/.", "/..", "%61", "%2f", "%2e",
+                                              "%5c", "%",  ";x",  "\\",  ".",   "%25"};
+  std::string path = random.chance(10) ? std::string{kAcmePath} : random.path();
+  for (int count = random.below(4); count > 0; --count) {
+    const std::string& part =
+        parts[static_cast<std::size_t>(random.below(static_cast<int>(parts.size())))];
+    path.insert(random.chance(50) ? 1 : path.size(), part);
+  }
+  return path;
+}
+
+TEST_CASE("edge in HAProxy: look_up() predicts the response to every request") {
+  if (skipped()) return;
+  muster::testing::for_each_seed(12, [](std::uint64_t seed) {
+    MUSTER_SHOW_SEED(seed);
+    Random random{seed};
+    Routes routes;
+    if (random.chance(40)) routes.set(domain_boundaries({{"www.a.org", "/shop"}}));
+    std::vector<AppRules> apps{
+        rules_of("/solo", {{"HAPROXY_0_VHOST", "solo.org"}}),
+        rules_of("/escaped", {{"HAPROXY_0_VHOST", "a.org"}, {"HAPROXY_0_PATH", "/%61 /b//"}}),
+        rules_of("/acme", {{"HAPROXY_0_PATH", std::string{kAcmePath}}})};
+    for (int i = 0; i < 5; ++i) apps.push_back(random_app("/app" + std::to_string(i), random).read);
+    std::string backends;
+    for (AppRules& app : apps) {
+      for (PortRules& port : app.ports) {
+        port.dedicated.auth.reset();
+        if (random.chance(30)) port.availability = Availability::none;
+        const std::string name = name_of({app.name, port.index});
+        backends += "backend " + name + "\n  mode http\n";
+        backends += "  http-request return status 200 hdr x-app " + name + '\n';
+      }
+      routes.set(app);
+    }
+    const bool tls = random.chance(50);
+    Haproxy haproxy;
+    put_maps(haproxy, routes);
+    haproxy.start(kPreamble + "frontend web\n  mode http\n  bind unix@" + haproxy.path() +
+                  "/web\n" + route_lookup_lines(haproxy.path(), tls) + route_dispatch_lines() +
+                  backends);
+    for (int i = 0; i < 150; ++i) {
+      const std::string host = random.chance(10) ? "solo.org" : random.host();
+      const std::string path = i < 10 ? "/" : unusual_path(random);
+      const std::string line = i < 5 ? "OPTIONS *" : i < 10 ? "GET http://" + host : "GET " + path;
+      const auto [route, is_ambiguous] = look_up(routes.tables(), host, path, tls);
+      std::string expected = "HTTP/1.1 503";
+      if (is_ambiguous) {
+        expected = "HTTP/1.1 400";
+      } else if (route != nullptr && route->to_https && !tls) {
+        expected = "HTTP/1.1 301";
+      } else if (route != nullptr && !route->to.app.empty()) {
+        expected = "x-app: " + name_of(route->to);
+      }
+      const std::string response =
+          haproxy.send_request("web", line + " HTTP/1.1\r\nHost: " + host + "\r\n");
+      INFO(line, " for ", host, ": expected ", expected, ", got ", response);
+      REQUIRE(response.find(expected) != std::string::npos);
     }
   });
 }

@@ -49,19 +49,21 @@ struct Site {
   }
   void update(const Task& task) {
     cluster.put(task);
-    apps.apply(cluster.take());
+    apps.apply(cluster.take(), lookup());
   }
   void end(const Task& task) {
     cluster.erase(task);
     apps.apply(cluster.take());
     wait(0s);
   }
-  void wait(std::chrono::seconds time, bool marathon_known = true) {
-    const auto find = [this](const FrameworkId&, const std::string& id) {
+  Apps::AppLookup lookup() const {
+    return [this](const FrameworkId&, const std::string& id) {
       return ScheduledApp{marathon.contains(id) ? &marathon.at(id) : nullptr,
-                          suspended.contains(id)};
+                          suspended.contains(id), has_app_list};
     };
-    apps.review_empty_apps(find, marathon_known, now += time);
+  }
+  void wait(std::chrono::seconds time, bool marathon_known = true) {
+    apps.review_empty_apps(lookup(), marathon_known, now += time);
   }
   void restart() {
     if (const auto empty = apps.consume_empty_apps()) file = empty_apps_text(*empty);
@@ -79,6 +81,7 @@ struct Site {
   Cluster cluster;
   std::map<std::string, MarathonApp> marathon;
   std::set<std::string> suspended;
+  bool has_app_list = false;
   std::chrono::sys_seconds now{1'000'000s};
   std::string file;
   unsigned number = 0;
@@ -118,26 +121,142 @@ TEST_CASE("edge ownership: with Marathon, a route lasts until the app is deleted
   CHECK(site.owner("a.org", "/v2") == "/web");
 }
 
-TEST_CASE("edge ownership: a new or suspended app yields only to an app with the same route") {
+TEST_CASE("edge ownership: of two apps with the same route, one with a usable instance serves") {
+  for (const char* other : {"/a", "/z"}) {
+    CAPTURE(other);
+    Site site;
+    site.launch("/web", {{"VHOST", "a.org"}, {"BACKEND_WEIGHT", "3"}, {"PORT", "10001"}});
+    Task twin = site.launch(other, {{"VHOST", "a.org"}, {"PATH", "/api"}, {"PORT", "10000"}});
+    const Labels labels{
+        {"VHOST", "a.org"}, {"PATH", "/api /v2"}, {"BACKEND_WEIGHT", "5"}, {"PORT", "10000"}};
+    Task task = site.launch("/main", labels, true, TaskState::staging);
+    const auto check_yields = [&] {
+      CHECK(site.owner("a.org", "/api") == other);
+      CHECK(site.owner("a.org", "/v2") == "/main");
+      CHECK(site.apps.routes().ports().at({port(10000), {}}).app == other);
+    };
+    check_yields();
+    task.state = TaskState::running;
+    site.update(task);
+    CHECK(site.owner("a.org", "/api") == "/main");
+    task.host_down = true;
+    site.update(task);
+    check_yields();
+    twin.health = Health::unhealthy;
+    site.update(twin);
+    CHECK(site.owner("a.org", "/api") == "/main");  // a last resort is better than none
+    twin.health = Health::healthy;
+    site.update(twin);
+    task.state = TaskState::killing;
+    site.update(task);
+    check_yields();
+    site.end(task);
+    site.restart();
+    check_yields();
+    site.launch("/main", labels, true, TaskState::staging);
+    check_yields();
+  }
+}
+
+TEST_CASE("edge ownership: a route never moves to weaker access rules") {
+  const std::string acl = "BACKEND_NETWORK_ALLOWED_ACL";
+  struct Row {
+    Labels stopping, healthy;
+    bool moves;
+  };
+  for (Row row : std::vector<Row>{{{}, {{acl, "10.0.0.0/8"}}, true},
+                                  {{{acl, "10.0.0.0/8"}}, {{acl, "10.1.0.0/16 10.2.0.1"}}, true},
+                                  {{{"AUTH", kAuth}}, {{"AUTH", kAuth}}, true},
+                                  {{{acl, "10.0.0.0/16"}}, {{acl, "10.0.0.0/8"}}, false},
+                                  {{{acl, "10.0.0.0/8"}}, {{"AUTH", kAuth}}, false},
+                                  {{{"AUTH", kAuth}}, {{"AUTH", "realm:eve:saHW9GdxihkGQ"}}, false},
+                                  {{{"AUTH", kAuth}}, {}, false},
+                                  {{{"HTTP_FRONTEND_ACL", ""}}, {}, false}}) {
+    Site site;
+    for (Labels* labels : {&row.stopping, &row.healthy}) {
+      labels->insert({{"VHOST", "a.org"}, {"PORT", "10000"}});
+    }
+    site.launch("/a", row.stopping, false, TaskState::killing);
+    site.launch("/b", row.healthy);
+    INFO(row.stopping.begin()->second, " ", row.healthy.begin()->second);
+    CHECK(site.owner("a.org") == (row.moves ? "/b" : "/a"));
+    CHECK(site.apps.routes().ports().at({port(10000), {}}).app == site.owner("a.org"));
+  }
+}
+
+TEST_CASE("edge ownership: a route moves before its last server is disabled") {
+  Site site;
+  Task old = site.launch("/a", {{"VHOST", "a.org"}});
+  site.launch("/b", {{"VHOST", "a.org"}});
+  MainSettings settings;
+  settings.directory = "/edge";
+  Proxy proxy{settings};
+  proxy.reconcile(site.apps, false);
+  EmulatedHaproxy haproxy;
+  haproxy.start(proxy.collect_file_updates(site.apps).texts);
+  proxy.adopt_haproxy_state(haproxy.found());
+  haproxy.execute(proxy.reconcile(site.apps, false));
+  CHECK(proxy.consume_reassigned_backends().empty());
+  old.state = TaskState::killing;
+  site.update(old);
+  for (const std::string& command : proxy.reconcile(site.apps, false)) {
+    haproxy.execute({command});
+    CHECK_FALSE(haproxy.serving(haproxy.state().maps.at("hosts.map").at("a.org")).empty());
+  }
+  CHECK(haproxy.serving(proxy.placement_of({"/a", 0}).backend).empty());
+}
+
+TEST_CASE("edge ownership: Marathon's list decides about apps that this node has not seen in it") {
+  Site site;
+  site.launch("/web", {{"VHOST", "a.org"}}, true);
+  site.end(site.launch("/api", {{"VHOST", "a.org"}, {"PATH", "/api"}}));  // from the saved state
+  CHECK(site.owner("a.org", "/api") == "/api");
+  site.has_app_list = true;
+  site.wait(0s);
+  CHECK(site.owner("a.org", "/api") == "/web");
+
+  site.marathon["/admin"] = {
+      "/admin", {port(10000)}, port_labels({{"VHOST", "a.org"}, {"PATH", "/admin"}})};
+  site.suspended.insert("/admin");
+  site.apps.add_suspended_app(FrameworkId{"marathon-1"}, site.marathon.at("/admin"));
+  site.wait(24h);
+  CHECK(site.owner("a.org", "/admin") == "/admin");
+  CHECK(site.apps.ports().at({"/admin", 0}).omission == Omission::suspended);
+}
+
+TEST_CASE("edge ownership: an unreachable instance is out of service while another works") {
   Site site;
   site.launch("/web", {{"VHOST", "a.org"}});
-  site.launch("/old", {{"VHOST", "a.org"}, {"PATH", "/api"}});
-  Task task =
-      site.launch("/new", {{"VHOST", "a.org"}, {"PATH", "/api /v2"}}, true, TaskState::staging);
-  CHECK(site.owner("a.org", "/api") == "/old");
-  CHECK(site.owner("a.org", "/v2") == "/new");
-  task.state = TaskState::running;
-  site.update(task);
-  task.health = Health::unhealthy;
-  site.update(task);
-  site.restart();
-  CHECK(site.owner("a.org", "/api") == "/new");
-  site.end(task);
-  CHECK(site.owner("a.org", "/api") == "/new");
-  site.suspended.insert("/new");
-  site.wait(1s);
-  CHECK(site.owner("a.org", "/api") == "/old");
-  CHECK(site.owner("a.org", "/v2") == "/new");
+  site.launch("/web", {{"VHOST", "a.org"}});
+  const auto serving = [&site] { return site.apps.ports().at({"/web", 0}).serving; };
+  const auto timeout = ConnectFailure::timeout;
+  site.apps.set_connect_failures({{at(1, 31000), timeout}, {at(9, 31000), timeout}});
+  CHECK(serving() == std::set{at(2, 31000)});
+  CHECK(site.apps.unreachable_endpoints() == std::set{at(1, 31000)});
+  site.apps.set_connect_failures({{at(1, 31000), timeout}, {at(2, 31000), timeout}});
+  CHECK(serving().size() == 2);
+  site.apps.set_connect_failures({{at(2, 31000), timeout}});
+  CHECK(serving() == std::set{at(1, 31000)});
+}
+
+TEST_CASE("edge ownership: a version that Marathon removes takes no requests back") {
+  Site site;
+  const auto version = [](const char* started) {
+    return Labels{{"VHOST", "a.org"},
+                  {"HAPROXY_DEPLOYMENT_GROUP", "web"},
+                  {"HAPROXY_DEPLOYMENT_NEW_INSTANCES", "1"},
+                  {"HAPROXY_DEPLOYMENT_TARGET_INSTANCES", "1"},
+                  {"HAPROXY_DEPLOYMENT_STARTED_AT", started},
+                  {"HAPROXY_DEPLOYMENT_SCALED_AT", started}};
+  };
+  Task old = site.launch("/blue", version("2026-01-01T12:00:00+02:00"), true);
+  site.launch("/green", version("2026-01-01T10:30:00.5Z"), true);
+  CHECK(site.apps.ports().at({"/web", 0}).serving == std::set{at(2, 31000)});
+  site.marathon.at("/blue").labels["HAPROXY_DEPLOYMENT_SCALED_AT"] = "2026-01-02T00:00:00Z";
+  site.suspended.insert("/blue");
+  old.app = Shared{site.marathon.at("/blue")};
+  site.update(old);
+  CHECK(site.apps.ports().at({"/web", 0}).serving == std::set{at(2, 31000)});
 }
 
 TEST_CASE("edge ownership: a crash of the old version does not change a deployment's routes") {
@@ -185,7 +304,7 @@ TEST_CASE("edge ownership: the empty_apps file of release 0.4.0 restores routes 
   site.file.assign(std::istreambuf_iterator<char>{file}, {});
   const std::vector<EmptyApp> apps = read_empty_apps(site.file);
   REQUIRE(apps.size() == 2);
-  CHECK(labels_of(*apps[1].memory.source).at("HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL") ==
+  CHECK(labels_of(*apps[1].source).at("HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL") ==
         "192.0.2.0/24 198.51.100.7");
   site.apps.restore(apps);
   CHECK(site.owner("www.example.org") == "/blog");
@@ -355,23 +474,31 @@ void check_frontends(const std::string& text) {
   }
 }
 
-TEST_CASE("edge ownership: with random apps, instance changes move no route and cause no reload") {
+TEST_CASE("edge ownership: with random apps, instance changes cause no reload and no fallthrough") {
   muster::testing::for_each_seed(25, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     RandomSite one{seed};
     for (const auto& [name, text] : one.files) check_frontends(text);
-    const auto maps = one.haproxy.state().maps;
     for (int step = 0; step < 40; ++step) {
       one.change_instances();
       REQUIRE(one.proxy.reload_reason(one.haproxy.mark()).empty());
-      REQUIRE((one.haproxy.state().maps == maps));
       const std::string host = one.random.host();
       const std::string path = one.random.path();
       const auto expected = first_match(one.rules, host, path);
-      REQUIRE(one.site.owner(host, path) == (expected ? expected->to.app : ""));
+      const std::string owner = one.site.owner(host, path);
+      REQUIRE(owner.empty() == !expected);
       if (!expected) continue;
-      CHECK(one.haproxy.serving(one.proxy.placement_of(expected->to).backend) ==
-            one.healthy_instances(expected->to.app));
+      const std::string& first = expected->to.app;
+      if (owner != first) {
+        const auto paths = [&one](const std::string& app) {
+          return one.labels.at(app).contains("PATH") ? one.labels.at(app).at("PATH") : "/";
+        };
+        CHECK(one.healthy_instances(first).empty());
+        CHECK(one.labels.at(owner).at("VHOST") == one.labels.at(first).at("VHOST"));
+        CHECK(paths(owner) == paths(first));
+      }
+      CHECK(one.haproxy.serving(one.proxy.placement_of({owner, 0}).backend) ==
+            one.healthy_instances(owner));
     }
   });
 }

@@ -88,7 +88,7 @@ TEST_CASE("edge templates: other directives are reported, and may disable the po
        "left out: http-request set-header\n"},
       {"  http-response set-header X-A \"b' c\"", "left out: http-response set-header\n"},
       {"  http-response add-header X-A b if { path /a }", "left out: http-response add-header\n"},
-      {"  server {serverName} {host_ipv4}:80 {cookieOptions}", "left out: server ADDRESS\n"},
+      {"  server {serverName} {host_ipv4}:{servicePort} {cookieOptions}", "guards: server\n"},
       // These directives may restrict access.
       {"  http-request deny if { path_beg /admin }", "guards: http-request deny\n"},
       {"  http-request auth realm x unless { http_auth(y) }", "guards: http-request auth\n"},

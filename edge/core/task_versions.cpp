@@ -1,0 +1,97 @@
+#include "edge/core/task_versions.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "edge/core/empty_apps.hpp"
+
+namespace muster::edge {
+namespace {
+
+/// Ignores the labels that muster derives from a Marathon definition, which tasks do not have.
+bool has_same_labels(const Labels& a, const Labels& b) {
+  const auto includes = [](const Labels& all, const Labels& some) {
+    return std::ranges::all_of(some, [&all](const auto& label) {
+      const auto& [name, value] = label;
+      const auto found = all.find(name);
+      return (found != all.end() && found->second == value) || !is_edge_label(name) ||
+             name.ends_with("_MODE") || name.ends_with("_SCALED_AT");
+    });
+  };
+  return &a == &b || (includes(a, b) && includes(b, a));
+}
+
+std::vector<std::string> names_of(const std::vector<const TaskPort*>& ports) {
+  std::vector<std::string> names;
+  names.reserve(ports.size());
+  for (const TaskPort* port : ports) names.push_back(port->name);
+  return names;
+}
+
+/// Returns the ports that the task's own labels expose.
+std::vector<PortRules> exposed_ports(const std::string& app, const Task& task, const Scope& scope) {
+  Labels labels = *task.edge_labels;
+  if (!has_edge_labels(labels) && !scope.unlabeled) return {};
+  // AUTH is invalid without HTTP mode, which that version's health check may have implied.
+  for (std::size_t i = 0; i < task.ports.size(); ++i) {
+    labels.try_emplace("HAPROXY_" + std::to_string(i) + "_MODE", "http");
+  }
+  return read_rules(app, labels, {}, task.ports, scope).ports;
+}
+
+}  // namespace
+
+bool has_edge_labels(const Labels& labels) {
+  return std::ranges::any_of(labels, [](const auto& label) { return is_edge_label(label.first); });
+}
+
+TaskVersions::TaskVersions(const std::string& app, const Task& source, const Tasks& tasks,
+                           const Scope& scope, AppRules& rules) {
+  const Labels& labels = labels_of(source);
+  const std::size_t declared = source.app->service_ports.size();
+  // A publisher that predates the ingress omits the labels of all tasks.
+  const bool has_task_labels = std::ranges::any_of(
+      tasks, [](const auto& entry) { return static_cast<bool>(entry.second->edge_labels); });
+  const auto is_current = [&](const Task& task) {
+    return (!(has_task_labels || task.edge_labels) || has_same_labels(*task.edge_labels, labels)) &&
+           (declared == 0 || indexed_ports(task.ports, declared).size() == declared);
+  };
+  const Task* current = is_current(source) ? &source : nullptr;
+  std::vector<const Task*> others;
+  for (const auto& [key, task] : tasks) {
+    if (!is_current(*task)) {
+      others.push_back(task.get());
+    } else if (current == nullptr) {
+      current = task.get();
+    }
+  }
+  // Marathon reports only the number of ports, so their names and protocols come from a task.
+  const std::vector<TaskPort> none;
+  const std::vector<TaskPort>& ports = current != nullptr ? current->ports : none;
+  rules = read_rules(app, labels, source.app->service_ports, ports, scope);
+  port_names_ = names_of(indexed_ports(ports, declared));
+  port_names_.resize(std::max(port_names_.size(), declared));
+
+  std::map<std::pair<Shared<Labels>, std::vector<std::string>>, PortMap> versions;
+  for (const Task* task : others) {
+    const auto [version, is_new] =
+        versions.try_emplace({task->edge_labels, names_of(indexed_ports(task->ports))});
+    if (is_new) {
+      version->second = match_ports({rules.ports, port_names_},
+                                    {exposed_ports(app, *task, scope), version->first.second});
+    }
+    other_versions_.emplace(key_of(*task), version->second);
+  }
+}
+
+const TaskPort* TaskVersions::find_port(const Task& task, std::size_t index) const {
+  const auto other = other_versions_.find(key_of(task));
+  if (other == other_versions_.end()) {
+    const auto ports = indexed_ports(task.ports, task.app->service_ports.size());
+    return index < ports.size() ? ports[index] : nullptr;
+  }
+  const auto own = other->second.find(index);
+  return own == other->second.end() ? nullptr : indexed_ports(task.ports).at(own->second);
+}
+
+}  // namespace muster::edge

@@ -1,0 +1,78 @@
+"""Unreachable instances, the counters of a reused backend, and traces of requests that the ingress rejects."""
+
+import time
+
+import pytest
+
+from testkit import MUSTER, line_mentions, run, wait_until
+from testkit.ingress import EdgeNode, app_task, request, wait_for_app
+from testkit.skips import require_programs
+
+require_programs("nft")
+
+
+@pytest.fixture(scope="module")
+def node():
+    with EdgeNode(edge_config='domains = {"reserved.example" = "/shop"}\nempty_app_timeout = "0s"') as node:
+        node.stream([app_task("web", 0), app_task("web", 1), app_task("site", 2), app_task("api", 3, VHOST="site.test", PATH="/api"),
+                     app_task("any", 4, VHOST="*", PATH="/any"),
+                     app_task("legacy", 5) | {"labels": {"labels": [{"key": "traefik.frontend.rule", "value": "Host:legacy.test"}]}}])
+        node.start()
+        wait_for_app("web.test")
+        wait_until(node.is_settled, "HAProxy has the configuration")
+        yield node
+
+
+def app_state(node, app):
+    return next(one for one in node.state()["apps"] if one["app"] == app)
+
+
+def test_an_unreachable_instance_is_dropped_until_it_is_reachable(node):
+    def states():
+        request("web.test")
+        return [(one["state"], one["reason"]) for one in app_state(node, "/web")["instances"]]
+
+    pid = node.haproxy_state()["pid"]
+    run("nft", "table ip fault { chain input { type filter hook input priority 0; ip daddr 10.77.0.2 tcp dport 31000 drop; }; }", check=True)
+    wait_until(lambda: states() == [("in", "ok"), ("unfit", "connection_timeout")], "the instance is dropped", detail=states)
+    began = time.monotonic()
+    assert [request("web.test") for _ in range(8)] == [(200, "0")] * 8
+    assert time.monotonic() - began < 9  # every other request would wait for 3 s
+    assert line_mentions(node.muster("edge"), "/web", "1 of 2", "timeout")
+    run("nft", "delete table ip fault", check=True)
+    wait_until(lambda: request("web.test") == (200, "1"), "the instance serves again")
+    assert node.haproxy_state()["pid"] == pid
+
+
+def test_a_new_app_does_not_inherit_the_counters_of_its_backend(node):
+    old = app_task("old", 7)
+    node.add_task(old)
+    wait_for_app("old.test")
+    backend = app_state(node, "/old")["backend"]
+    for _ in range(20):
+        assert request("old.test")[0] == 200
+    node.kill_task(old)
+    wait_until(lambda: request("old.test")[0] == 503, "the app is gone")
+    node.daemon.stop()  # a new daemon frees drained backends at once
+    node.start_daemon()
+    node.add_task(app_task("new", 8))
+    wait_for_app("new.test")
+    assert app_state(node, "/new")["backend"] == backend
+    assert app_state(node, "/new")["sessions"] < 20
+
+
+@pytest.mark.parametrize("url, words", [("site.test//api/x", ["400"]), ("site.test/50%-off", ["400"]), ("site.test/x/../a", ["400"]),
+                                        ("www.reserved.example/any", ["reserved.example", "/shop"])])
+def test_a_trace_fails_for_a_rejected_request(node, url, words):
+    done = run(MUSTER, "trace", f"http://{url}", "--address", "127.0.0.1:61421")
+    assert done.returncode != 0
+    assert line_mentions(done.stdout + done.stderr, *words)
+
+
+def test_a_trace_passes_for_an_unambiguous_path(node):
+    assert run(MUSTER, "trace", "http://site.test/api/a%2Fb", "--address", "127.0.0.1:61421").returncode == 0
+
+
+def test_a_trace_names_the_equivalents_of_traefik_labels(node):
+    assert line_mentions(node.muster("trace", "/legacy"), "traefik.frontend.rule", "HAPROXY_0_VHOST")
+    assert "legacy" not in node.muster("status")
