@@ -2,10 +2,13 @@
 
 from .definitions import CHECKS
 from .model import EDGE_NODE, SERVICES, App, Release
-from .plan import ALL_PATHS, Action, NotApplicable, OperationKind, Plan
+from .plan import ALL_PATHS, INGRESS_PATHS, Action, NotApplicable, OperationKind, Plan
 
 COLORS = ("blue", "green", "red")
 PORT_LISTS = ("http", "http+admin", "admin+http")
+
+# The paths that lose no request while one app or release takes over from another.
+HANDOVER_PATHS = INGRESS_PATHS
 
 
 def unused_id(plan: Plan, service: str) -> str:
@@ -31,9 +34,9 @@ def deploy_slowly(plan: Plan, service: str, **changes: object) -> None:
     """The new tasks take long to become healthy, so the old tasks serve for a while under the new definition."""
     old = plan.running_app(service)
     starting = plan.update_app(old, pending_release=plan.next_release(old.release, **changes))
-    plan.step("start the new tasks", lambda driver: driver.marathon.update(starting))
+    plan.step("start the new tasks", lambda driver: driver.marathon.update(starting), lossless=HANDOVER_PATHS)
     healthy = plan.update_app(old, release=starting.pending_release)
-    plan.step("let the new tasks become healthy", lambda driver: driver.marathon.set_health(healthy))
+    plan.step("let the new tasks become healthy", lambda driver: driver.marathon.set_health(healthy), lossless=HANDOVER_PATHS)
 
 
 def change_ports(plan: Plan, service: str, port_list: str) -> None:
@@ -58,12 +61,12 @@ def roll_back(plan: Plan, service: str, method: str) -> None:
     """Deploys a release that never becomes healthy. Then cancels that deployment, or forces the previous definition."""
     good = plan.running_app(service)
     stuck = plan.update_app(good, pending_release=plan.next_release(good.release))
-    plan.step("deploy a bad release", lambda driver: driver.marathon.update(stuck))
+    plan.step("deploy a bad release", lambda driver: driver.marathon.update(stuck), lossless=HANDOVER_PATHS)
     plan.update_app(good)
     # Marathon immediately kills the surplus tasks. Only Mesos's checks keep it from choosing the healthy ones.
     plan.step("roll back",
               lambda driver: driver.marathon.cancel_deployment(good) if method == "cancel" else driver.marathon.update(good, force=True),
-              may_interrupt=ALL_PATHS if good.release.check == "marathon" else frozenset())
+              may_interrupt=ALL_PATHS if good.release.check == "marathon" else frozenset(), lossless=HANDOVER_PATHS)
 
 
 def scale(plan: Plan, service: str, instances: str) -> None:
@@ -89,12 +92,12 @@ def delete(plan: Plan, service: str) -> None:
 def retire(plan: Plan, old: App, action: Action, pace: str) -> None:
     """Ends the tasks of an app that has a successor. With the pace `slow`, they exit only in a further step."""
     if pace != "slow":
-        plan.step("stop the old app", action)
+        plan.step("stop the old app", action, lossless=HANDOVER_PATHS)
         return
     plan.change(stopping_apps=frozenset({old.id}))
-    plan.step("stop the old app", lambda driver: driver.marathon.delay_exit(old), action)
+    plan.step("stop the old app", lambda driver: driver.marathon.delay_exit(old), action, lossless=HANDOVER_PATHS)
     plan.change(stopping_apps=frozenset())
-    plan.step("let the old tasks exit", lambda driver: driver.marathon.allow_exit(old))
+    plan.step("let the old tasks exit", lambda driver: driver.marathon.allow_exit(old), lossless=HANDOVER_PATHS)
 
 
 def rename(plan: Plan, service: str, mode: str) -> None:
@@ -102,7 +105,7 @@ def rename(plan: Plan, service: str, mode: str) -> None:
     old = plan.running_app(service)
     new = App(unused_id(plan, service), service, plan.next_release(old.release), old.instances)
     plan.add_app(new)
-    plan.step("create the new app", lambda driver: driver.marathon.create(new))
+    plan.step("create the new app", lambda driver: driver.marathon.create(new), lossless=HANDOVER_PATHS)
     plan.remove_app(old)
     if mode != "unseen":
         retire(plan, old, lambda driver: driver.marathon.delete(old), mode)
@@ -120,9 +123,10 @@ def blue_green(plan: Plan, service: str, pace: str) -> None:
     new = App(idle[0].id if idle else unused_id(plan, service), service,
               idle[0].release if idle else plan.next_release(old.release), old.instances, healthy=False)
     plan.add_app(new)
-    plan.step("start the idle app", lambda driver: driver.marathon.scale(new) if idle else driver.marathon.create(new))
+    plan.step("start the idle app", lambda driver: driver.marathon.scale(new) if idle else driver.marathon.create(new),
+              lossless=HANDOVER_PATHS)
     healthy = plan.update_app(new, healthy=True)
-    plan.step("let the new tasks become healthy", lambda driver: driver.marathon.set_health(healthy))
+    plan.step("let the new tasks become healthy", lambda driver: driver.marathon.set_health(healthy), lossless=HANDOVER_PATHS)
     suspended = plan.update_app(old, instances=0)
     retire(plan, old, lambda driver: driver.marathon.scale(suspended), pace)
 

@@ -22,6 +22,7 @@ from .verdict import Result
 # Seconds between the requests or bursts of one probe. There is only one client of the ingress, so it can be faster.
 NODE_INTERVAL = 1.0
 INGRESS_INTERVAL = 0.15
+LOAD_INTERVAL = 0.01  # for the probes under load
 REQUEST_TIMEOUT = 4  # seconds; TCP repeats an unanswered SYN after 1 and 3 s
 TARGET_TIMEOUT = 1   # seconds until a client tries the next SRV record
 
@@ -76,6 +77,7 @@ class Clients:
     def __init__(self, nodes: Mapping[int, Namespace], outside: Namespace) -> None:
         self.probes: Sequence[Probe] = ()
         self.bursts: Mapping[Probe, int] = {}  # these probes send this many requests without a pause
+        self.loaded: frozenset[Probe] = frozenset()  # these probes send requests continuously
         self._networks: dict[int | None, Namespace] = {None: outside, **{node: network for node, network in nodes.items()}}
         self._results: list[Result] = []
         self._lock = threading.Lock()
@@ -115,8 +117,14 @@ class Clients:
                 pending.pop(probe).result()
             for probe in self.probes:
                 if probe not in pending and node == (None if probe.path is Path.INGRESS else probe.node):
-                    pending[probe] = asyncio.create_task(self._record_burst(probe, self.bursts.get(probe, 1)))
+                    requests = self._record_load(probe) if probe in self.loaded else self._record_burst(probe, self.bursts.get(probe, 1))
+                    pending[probe] = asyncio.create_task(requests)
             await asyncio.sleep(INGRESS_INTERVAL if node is None else NODE_INTERVAL)
+
+    async def _record_load(self, probe: Probe) -> None:
+        while probe in self.loaded and not self._stopping:
+            await self._record_request(probe)
+            await asyncio.sleep(LOAD_INTERVAL)
 
     async def _record_burst(self, probe: Probe, size: int) -> None:
         """Sends one request at a time, and stops at the first failure."""

@@ -37,12 +37,12 @@ def health_file(directory: pathlib.Path, release: Release) -> pathlib.Path:
 
 
 def exit_delay_file(directory: pathlib.Path, app: App) -> pathlib.Path:
-    """After SIGTERM, the app's tasks listen for one more second. They then stay alive while this file exists."""
+    """After SIGTERM, the app's tasks listen for two more seconds. They then stay alive while this file exists."""
     return directory / f"delay-exit-{app.id.lstrip('/')}"
 
 
 def command(directory: pathlib.Path, app: App, release: Release) -> str:
-    servers = [f"muster-dev serve --http $PORT{index} --linger 1 --health-file {health_file(directory, release)} "
+    servers = [f"muster-dev serve --http $PORT{index} --linger 2 --health-file {health_file(directory, release)} "
                f"--text '{app.service} {app.id} {release.number} {port}' &" for index, port in enumerate(release.ports)]
     return f"trap : TERM; {' '.join(servers)} wait; wait; while [ -e {exit_delay_file(directory, app)} ]; do sleep 0.5; done"
 

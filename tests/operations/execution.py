@@ -28,13 +28,14 @@ class Outcome:
 def run_step(driver: Driver, clients: Clients, step: Step, working: frozenset[Probe]) -> tuple[Outcome, frozenset[Probe]]:
     """`working` has the probes that succeeded before the step. Returns the outcome, and the probes that succeed after it."""
     clients.probes = model.probes(step.state)
+    clients.loaded = frozenset(probe for probe in working if probe.path in step.lossless)
     for action in step.actions:
         action(driver)
     placement = driver.wait_for_tasks(step.state)
     expectations = {probe: model.expect(step.state, placement, probe) for probe in clients.probes}
     required = frozenset(probe for probe, expectation in expectations.items() if expectation.required)
     uninterrupted = [probe for probe in working & required if probe.path not in step.may_interrupt]
-    verdict = Verdict(expectations, uninterrupted, time.monotonic(), step.settling)
+    verdict = Verdict(expectations, uninterrupted, time.monotonic(), step.settling, clients.loaded & required)
     while not verdict.is_complete():
         time.sleep(0.3)
         verdict.add(clients.take_results())

@@ -115,9 +115,9 @@ def test_every_node_calls_every_app_on_every_path():
 # Verdict
 
 
-def judge(responders, uninterrupted=(), done=0.0, required=True):
+def judge(responders, uninterrupted=(), done=0.0, required=True, lossless=()):
     """Evaluates one result per second from time 1, with a settling time of 20 s."""
-    verdict = Verdict({VIP: Expectation(required, frozenset({BLUE} if required else ()))}, uninterrupted, done, 20)
+    verdict = Verdict({VIP: Expectation(required, frozenset({BLUE} if required else ()))}, uninterrupted, done, 20, lossless)
     verdict.add(Result(VIP, second, responder) for second, responder in enumerate(responders, 1))
     return verdict.is_complete(), [violation.kind for violation in verdict.violations()]
 
@@ -144,6 +144,16 @@ def test_a_long_interruption_fails_only_a_step_that_should_cause_none():
     assert judge([None] * 9 + [BLUE] * 50, uninterrupted=[VIP]) == (True, [Kind.INTERRUPTED])
     assert judge([None] * 8 + [BLUE] * 50, uninterrupted=[VIP]) == (True, [])
     assert judge([None] * 9 + [BLUE] * 50) == (True, [])
+
+
+def test_one_failed_request_fails_a_lossless_step():
+    assert judge([BLUE, None] + [BLUE] * 50, lossless=[VIP]) == (True, [Kind.LOST])
+    assert judge([BLUE] * 25, lossless=[VIP]) == (True, [])
+
+
+def test_a_step_that_may_interrupt_a_path_is_not_lossless():
+    assert Path.INGRESS in find_step("roll-back:shop:cancel", "roll back").lossless
+    assert not find_step("roll-back:api:cancel", "roll back").lossless
 
 
 def test_a_deleted_app_must_stop_responding():

@@ -12,6 +12,7 @@ APP_SETTLING = 20.0      # after a change of an app, or of the firewall or daemo
 CLUSTER_SETTLING = 45.0  # after a change of hosts, agents, masters or Marathon; a daemon may distrust a new master for 15 s
 
 ALL_PATHS = frozenset(Path)
+INGRESS_PATHS = frozenset({Path.INGRESS})
 DNS_PATHS = frozenset({Path.VIP_NAME, Path.TASK_NAME})
 
 Action = Callable[[Driver], None]
@@ -38,6 +39,7 @@ class Step:
     state: State
     settling: float
     may_interrupt: frozenset[Path]  # on other paths, an app that stays healthy must also respond during the step
+    lossless: frozenset[Path] = frozenset()  # these paths are under load, and must not lose one request to such an app
 
     @property
     def operation(self) -> Operation:
@@ -56,8 +58,9 @@ class Plan:
         self.steps = [Step((), "start the cluster", (), self.state, CLUSTER_SETTLING, ALL_PATHS)]
         self._last_release = max(app.release.number for app in self.state.apps)
 
-    def step(self, name: str, *actions: Action, settling: float = APP_SETTLING, may_interrupt: frozenset[Path] = frozenset()) -> None:
-        self.steps.append(Step(self.history, name, actions, self.state, settling, may_interrupt))
+    def step(self, name: str, *actions: Action, settling: float = APP_SETTLING, may_interrupt: frozenset[Path] = frozenset(),
+             lossless: frozenset[Path] = frozenset()) -> None:
+        self.steps.append(Step(self.history, name, actions, self.state, settling, may_interrupt, lossless - may_interrupt))
 
     def change(self, **fields: Any) -> None:
         self.state = dataclasses.replace(self.state, **fields)

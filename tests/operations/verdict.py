@@ -43,6 +43,7 @@ class Kind(enum.Enum):
     UNAVAILABLE = "requests failed after the settling time"
     UNWANTED = "an unhealthy or replaced release responded after the settling time"
     INTERRUPTED = "requests failed during a step that should not disturb them"
+    LOST = "a request failed during a step that must not lose any"
     CRASHED = "the daemon exited"
 
 
@@ -63,9 +64,12 @@ class Verdict:
     """Collects the results of one step.
 
     The step's action ended at `done`. Probes in `uninterrupted` must also succeed before the settling time has passed.
+    Every request of the probes in `lossless` must succeed.
     """
 
-    def __init__(self, expectations: Mapping[Probe, Expectation], uninterrupted: Iterable[Probe], done: float, settling: float) -> None:
+    def __init__(self, expectations: Mapping[Probe, Expectation], uninterrupted: Iterable[Probe], done: float, settling: float,
+                 lossless: Iterable[Probe] = ()) -> None:
+        self._lossless = frozenset(lossless)
         self._expectations, self._uninterrupted = expectations, frozenset(uninterrupted)
         self._done, self._deadline = done, done + settling
         self._results: dict[Probe, list[Result]] = collections.defaultdict(list)
@@ -128,4 +132,7 @@ class Verdict:
             elif probe in self._uninterrupted and (series := self._interruption(probe)):
                 detail = f"{series[0].describe()}, for {series[-1].began - series[0].began:.0f} s"
                 found.append(Violation(Kind.INTERRUPTED, probe.node, probe, detail))
+            elif probe in self._lossless and (lost := [one for one in self._results[probe] if one.responder is None]):
+                detail = f"{lost[0].describe()}, {len(lost)} of {len(self._results[probe])} requests"
+                found.append(Violation(Kind.LOST, probe.node, probe, detail))
         return found
