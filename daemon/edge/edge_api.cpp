@@ -231,13 +231,13 @@ api::RouteLookup describe_lookup(const edge::Edge& edge, const Request& request)
     return out;
   }
   const std::string host = ascii_lower(trim(request.text("host"), "."));
-  const auto [route, is_ambiguous] =
+  const auto [route, is_ambiguous, is_challenge] =
       edge::look_up(routes, host, request.text("path"), port->number() == settings.https);
   if (route == nullptr) return out;
   out.app = route->to.app;
   out.port = route->to.index;
   out.ambiguous_path = is_ambiguous;
-  out.redirect_to_https = route->to_https;
+  out.redirect_to_https = route->to_https && !is_challenge;
   out.root_redirect = route->root_redirect;
   if (route->guard) out.password_app = route->guard->app;
   if (route->canary) {

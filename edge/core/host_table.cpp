@@ -216,7 +216,7 @@ const Claim& find_successor(const Claim& claim, const std::vector<const Claim*>&
     // HAProxy itself turns to a canary, and a domain's boundary is no app.
     if (rival->rules->canary_percent || rival->to.app.empty()) continue;
     if (availability_of(*rival) < availability_of(*best) &&
-        is_at_least_as_strict(*rival->rules, *claim.rules)) {
+        (absent.contains(claim.to) || is_at_least_as_strict(*rival->rules, *claim.rules))) {
       best = rival;
     }
   }

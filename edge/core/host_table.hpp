@@ -25,7 +25,7 @@ HostTable make_host_table(const std::string& host, const std::vector<const Claim
 
 /// Returns the claim that serves a route in place of `claim`, or `claim` itself. The `rivals` have
 /// exactly the same route, and are in order of precedence. The successor is the most available one
-/// whose access rules are not weaker.
+/// whose access rules are not weaker. The rules of an `absent` port are not in force.
 const Claim& find_successor(const Claim& claim, const std::vector<const Claim*>& rivals,
                             const std::set<AppPort>& absent);
 

@@ -179,7 +179,7 @@ Lookup look_up(const Routes::Tables& tables, std::string_view host, std::string_
   if (path.starts_with(kAcmePath) && !contains_any(path, kAcmeExceptions)) {
     for (const char* any_host : {"*", "*>"}) {
       const auto route = tables.paths.find(any_host + std::string{kAcmePath});
-      if (route != tables.paths.end()) return {&route->second};
+      if (route != tables.paths.end()) return {&route->second, false, true};
     }
   }
   std::string name = ascii_lower(host.substr(0, host.find_first_of(":/>")));

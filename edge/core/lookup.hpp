@@ -38,6 +38,7 @@ struct Lookup {
   /// Null if no rule matches. Route::to has no app for an unused host in a reserved domain.
   const Route* route = nullptr;
   bool is_ambiguous = false;  // the request gets status 400 because of its path
+  bool is_challenge = false;  // an ACME challenge, which is never redirected
 };
 
 /// Evaluates the rules of route_lookup_lines(). `host` may include a port.

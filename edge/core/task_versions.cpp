@@ -67,10 +67,13 @@ TaskVersions::TaskVersions(const std::string& app, const Task& source, const Tas
   }
   // Marathon reports only the number of ports, so their names and protocols come from a task.
   const std::vector<TaskPort> none;
-  const std::vector<TaskPort>& ports = current != nullptr ? current->ports : none;
+  const std::vector<TaskPort>& ports = current != nullptr ? current->ports
+                                       : declared == 0    ? source.ports
+                                                          : none;
   rules = read_rules(app, labels, source.app->service_ports, ports, scope);
-  port_names_ = names_of(indexed_ports(ports, declared));
-  port_names_.resize(std::max(port_names_.size(), declared));
+  const auto indexed = indexed_ports(ports, declared);
+  if (current != nullptr) port_names_ = names_of(indexed);
+  port_names_.resize(std::max(indexed.size(), declared));
 
   std::map<std::pair<Shared<Labels>, std::vector<std::string>>, PortMap> versions;
   for (const Task* task : others) {

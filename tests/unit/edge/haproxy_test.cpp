@@ -7,6 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "edge/core/domains.hpp"
+#include "edge/core/host_patterns.hpp"
 #include "edge/core/lookup.hpp"
 #include "edge/core/sections.hpp"
 #include "tests/support/seeds.hpp"
@@ -172,11 +173,11 @@ TEST_CASE("edge in HAProxy: look_up() predicts the response to every request") {
       const std::string host = random.chance(10) ? "solo.org" : random.host();
       const std::string path = i < 10 ? "/" : unusual_path(random);
       const std::string line = i < 5 ? "OPTIONS *" : i < 10 ? "GET http://" + host : "GET " + path;
-      const auto [route, is_ambiguous] = look_up(routes.tables(), host, path, tls);
+      const auto [route, is_ambiguous, is_challenge] = look_up(routes.tables(), host, path, tls);
       std::string expected = "HTTP/1.1 503";
       if (is_ambiguous) {
         expected = "HTTP/1.1 400";
-      } else if (route != nullptr && route->to_https && !tls) {
+      } else if (route != nullptr && route->to_https && !tls && !is_challenge) {
         expected = "HTTP/1.1 301";
       } else if (route != nullptr && !route->to.app.empty()) {
         expected = "x-app: " + name_of(route->to);
