@@ -272,6 +272,7 @@ def wait_for_optional_keys(api):
     api.start_all()
     wait_until(lambda: any(app["responses"] for app in cluster.get(1, "/v1/edge")["apps"]), "the ingress counts a response")
     wait_until(lambda: cluster.get(1, "/v1/edge")["shadowed"], "the second app is shadowed")
+    api.expect(200, "/v1/edge?port=80&host=www.example.org&path=/")
     wait_until(lambda: cluster.get(1, "/v1/status")["marathon"]["marathons"], "Marathon's health checks are known")
     wait_until(lambda: cluster.output(2, "curl", "-sf", "-m", "10", WEB_URL) and cluster.get(1, "/v1/calls?app=web").get("calls"),
                "the service map shows a client of the VIP")
