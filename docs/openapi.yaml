@@ -2220,10 +2220,12 @@ components:
           description: One entry for each exposed port of an app.
           type: array
           items: {$ref: "#/components/schemas/EdgeApp"}
-        lookup: {$ref: "#/components/schemas/RouteLookup"}
+        lookup:
+          $ref: "#/components/schemas/RouteLookup"
+          description: Present only with the parameter `port`.
 
     RouteLookup:
-      description: What the ingress does with one request. Present only with the parameter `port`.
+      description: What the ingress does with one request.
       type: object
       required: [app, port, ambiguous_path, reserved_domain, reserved_for, redirect_to_https, root_redirect, password_app, canary_app, canary_port]
       properties:
