@@ -25,6 +25,12 @@ const char* describe_probe(lb::ProbeResult result) {
   return result == lb::ProbeResult::refused ? "refuses connections" : "does not respond";
 }
 
+/// Returns true for the reasons of last resorts that probably work.
+bool may_still_work(Reason reason) {
+  return reason == Reason::agent_unreachable || reason == Reason::health_pending ||
+         reason == Reason::stopping;
+}
+
 /// Joins a VIP's backends with the tasks that declare it.
 class BackendRows {
  public:
@@ -98,7 +104,9 @@ class BackendRows {
     }
     Reason reason = task_reason(*task);
     const Reason connection = connection_reason(backend);
-    if (reason == Reason::ok || (reason == Reason::agent_unreachable && connection != Reason::ok)) {
+    const bool is_tried =
+        reason == Reason::agent_unreachable || (may_still_work(reason) && backend.weight > 0);
+    if (reason == Reason::ok || (is_tried && connection != Reason::ok)) {
       reason = connection;
     }
     if (reason == Reason::ok && state == "pending") reason = Reason::kernel_pending;
@@ -194,7 +202,7 @@ api::VipReport diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& 
     const Reason reason = parse_reason(row.reason);
     if (reason == Reason::vip_shadowed) continue;  // the static VIP itself works
     tally.add(reason, row.endpoint.empty() ? "on " + row.agent : row.endpoint,
-              reason == Reason::agent_unreachable && row.takes_connections());
+              may_still_work(reason) && row.takes_connections());
   }
   report.usable = tally.usable();
   report.total = tally.total();

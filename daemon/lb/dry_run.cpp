@@ -54,10 +54,14 @@ std::vector<lb::Balancer::VipStatus> plan_vips(const ClusterDelta& all,
       status.affinity_seconds = service->affinity_seconds;
     }
     for (const Backend& backend : service ? service->backends : std::vector<Backend>{}) {
-      status.backends.push_back({.endpoint = backend.endpoint,
-                                 .weight = backend.weight,
-                                 .stands_by = std::ranges::binary_search(standby, backend.endpoint),
-                                 .host_down = faults.contains(backend.endpoint)});
+      status.backends.push_back(
+          {.endpoint = backend.endpoint,
+           .weight = backend.weight,
+           .stands_by = std::ranges::binary_search(standby, backend.endpoint)});
+      if (const auto fault = faults.find(backend.endpoint); fault != faults.end()) {
+        status.backends.back().host_down = fault->second.host_down;
+        status.backends.back().last_resort = fault->second.last_resort;
+      }
       if (const auto host = host_endpoints.find(backend.endpoint); host != host_endpoints.end()) {
         status.backends.back().host_endpoint = host->second;
       }

@@ -57,7 +57,7 @@ std::string_view backend_state(const lb::Balancer::VipStatus::B& backend) {
 }
 
 bool is_last_resort(const lb::Balancer::VipStatus::B& backend) {
-  return backend.weight > 0 && (backend.host_down || backend.fails);
+  return backend.weight > 0 && (backend.host_down || backend.last_resort || backend.fails);
 }
 
 api::Vip describe_vip(const lb::Balancer::VipStatus& vip) {

@@ -6,6 +6,7 @@
 #include <stdexcept>
 #include <string_view>
 
+#include "base/preference.hpp"
 #include "dns/core/name_hash.hpp"
 #include "dns/core/text.hpp"
 #include "dns/core/wire_name.hpp"
@@ -16,11 +17,6 @@ namespace {
 // So many changes are worked in at once, and with more names more: each time costs about as much as
 // there are names.
 constexpr std::size_t kMergeAt = std::size_t{1} << 17;
-
-// As VIPs have it.
-bool takes_connections(const Task& task) {
-  return !task.host_down && backend_weight(task).value_or(0) > 0;
-}
 
 bool is_loopback(const Record& record) {
   constexpr std::string_view kLoopback6{"\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\1", 16};
@@ -179,9 +175,14 @@ void Catalog::stage(const ClusterDelta& delta, std::size_t from, std::size_t cou
 }
 
 void Catalog::tell_task(const Task& task, int by, Log log) {
-  const bool last_resort = task.agent_unreachable || task.exclusion == Exclusion::drained;
-  const Of of{.fit = !last_resort && (!options_.healthy_only || takes_connections(task)),
-              .last_resort = last_resort,
+  // A name has three ranks of records. With healthy_only, the last resorts of a VIP are the middle
+  // one. The lowest rank is served only if the name would otherwise not resolve.
+  const TaskPreference preference = preference_of(task);
+  const bool is_lowest = options_.healthy_only
+                             ? preference == TaskPreference::never
+                             : task.agent_unreachable || task.exclusion == Exclusion::drained;
+  const Of of{.fit = options_.healthy_only ? preference == TaskPreference::serving : !is_lowest,
+              .last_resort = is_lowest,
               .agent = static_cast<std::uint32_t>(std::hash<std::string>{}(task.agent_id.str())),
               .host = true};
   task_records(

@@ -100,7 +100,7 @@ class Catalog {
   /// Whose a record is.
   struct Of {
     bool fit = true;           // nobody's whom healthy_only leaves out
-    bool last_resort = false;  // a task's that is drained or on an unreachable agent; never fit
+    bool last_resort = false;  // served only if the name has no other record; never fit
     std::uint32_t agent = 0;   // a task's: a hash of its agent
     bool host = false;         // a task's or an agent's: its address is a host's
   };

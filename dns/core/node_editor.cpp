@@ -113,7 +113,7 @@ void NodeEditor::merge(const std::byte* before) {
   while (sum != sums_.end()) take_new();
 }
 
-// Serves only the best visible records of a type: healthy, else unhealthy, else last resorts.
+// Serves only the best visible records of a type: see Catalog::tell_task().
 void NodeEditor::select_served(Rows same_type) const {
   const auto hidden = [this](const Row& row) { return row.local && rules.hide_local; };
   const auto rank = [](const Row& row) {

@@ -45,15 +45,28 @@ std::set<Endpoint> left_out(const std::vector<Endpoint>& usable,
 
 }  // namespace
 
+TaskPreference active_preference(const Candidates& candidates,
+                                 const std::map<Endpoint, TimePoint>& refusing) {
+  TaskPreference best = TaskPreference::never;
+  TaskPreference best_accepting = TaskPreference::never;
+  for (const auto& [endpoint, candidate] : candidates) {
+    best = std::min(best, candidate.preference);
+    if (!refusing.contains(endpoint))
+      best_accepting = std::min(best_accepting, candidate.preference);
+  }
+  return best_accepting != TaskPreference::never ? best_accepting : best;
+}
+
 std::vector<Backend> select(const Candidates& candidates, VipPolicy::Locality locality,
                             const std::map<Endpoint, TimePoint>& resting,
                             const std::map<Endpoint, TimePoint>& refusing) {
-  const bool all = std::none_of(candidates.begin(), candidates.end(), [](const auto& entry) {
-    return !entry.second.host_down && entry.second.weight > 0;
-  });
+  const TaskPreference active = active_preference(candidates, refusing);
+  const auto is_usable = [active](const Candidate& candidate) {
+    return candidate.preference == active && active != TaskPreference::never;
+  };
   std::vector<Endpoint> usable;
   for (const auto& [endpoint, candidate] : candidates) {
-    if (candidate.weight > 0 && (all || !candidate.host_down)) usable.push_back(endpoint);
+    if (is_usable(candidate)) usable.push_back(endpoint);
   }
   const std::set<Endpoint> rest = left_out(usable, resting, refusing);
   Distance nearest = Distance::far;
@@ -64,9 +77,10 @@ std::vector<Backend> select(const Candidates& candidates, VipPolicy::Locality lo
   std::vector<Backend> backends;
   backends.reserve(candidates.size());
   for (const auto& [endpoint, candidate] : candidates) {
-    if (candidate.host_down && !all) continue;
-    const bool taken = !rest.contains(endpoint) && counted(candidate.distance, locality) == nearest;
-    backends.push_back({endpoint, taken ? candidate.weight : std::uint16_t{0}});
+    if (candidate.host_down && active == TaskPreference::serving) continue;
+    const bool taken = is_usable(candidate) && !rest.contains(endpoint) &&
+                       counted(candidate.distance, locality) == nearest;
+    backends.push_back({endpoint, static_cast<std::uint16_t>(taken ? 1 : 0)});
   }
   return backends;
 }

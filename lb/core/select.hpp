@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/endpoint.hpp"
+#include "base/preference.hpp"
 #include "base/task.hpp"
 #include "base/time.hpp"
 
@@ -15,16 +16,21 @@ enum class Distance : std::uint8_t { node, zone, far };
 
 /// What is known of a backend before it is decided whether it takes new connections.
 struct Candidate {
-  std::uint16_t weight = 0;  // 0: drains
+  TaskPreference preference = TaskPreference::never;
   Distance distance = Distance::far;
   bool host_down = false;
   friend auto operator<=>(const Candidate&, const Candidate&) = default;
 };
 using Candidates = std::map<Endpoint, Candidate>;
 
+/// Returns the class of the candidates that receive new connections: the best one in which a
+/// candidate does not refuse connections, or else the best one.
+TaskPreference active_preference(const Candidates& candidates,
+                                 const std::map<Endpoint, TimePoint>& refusing);
+
 /// The backends of a Vip with the weights they get, sorted; 0: no new connections. In this order:
-/// - Those on hosts that are down are left out, unless nobody else is usable: then it is more
-///   likely the look that is wrong, and all stay.
+/// - Only the class of active_preference() is usable. Backends on hosts that are down are omitted
+///   while that is the `serving` class.
 /// - Those that refuse are left out. Where all do, the last to begin stays: a Vip with one backend
 ///   passes its refusal on at once.
 /// - Of the others no more than half may rest, those first that have rested longest.

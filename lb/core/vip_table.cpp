@@ -357,7 +357,8 @@ VipTable::Places::value_type* VipTable::place_of(const Task& task, const VipPoli
 std::vector<std::pair<VipLabel, VipTable::Offer>> VipTable::offers_of(const Task& task) {
   std::vector<std::pair<VipLabel, Offer>> found;
   Places::value_type* place = nullptr;
-  const std::optional<std::uint16_t> weight = backend_weight(task);
+  const bool has_backends = backend_weight(task).has_value();
+  const TaskPreference preference = preference_of(task);
   for (const TaskPort& port : task.ports) {
     for (VipLabel label : port.vips) {
       const VipPolicy policy = std::exchange(label.policy, {});
@@ -366,11 +367,11 @@ std::vector<std::pair<VipLabel, VipTable::Offer>> VipTable::offers_of(const Task
                                    .place = place,
                                    .at = {},
                                    .inside = {},
-                                   .weight = weight.value_or(0),
+                                   .preference = preference,
                                    .host_down = task.host_down,
                                    .has_group = has_group_label(*task.edge_labels)};
-      if (!weight || port.endpoints.empty()) found.emplace_back(label, without_endpoint);
-      if (!weight) continue;
+      if (!has_backends || port.endpoints.empty()) found.emplace_back(label, without_endpoint);
+      if (!has_backends) continue;
       for (const Endpoint& endpoint : port.endpoints) {
         Offer& offer = found.emplace_back(label, without_endpoint).second;
         offer.at = endpoint;
@@ -701,7 +702,7 @@ void VipTable::update_slow_start(const std::set<Vip>& touched, TimePoint now) {
     }
     std::set<Endpoint> usable;
     for (const auto& [endpoint, candidate] : candidates_of(vip, offers)) {
-      if (candidate.weight > 0 && !candidate.host_down) usable.insert(endpoint);
+      if (candidate.preference == TaskPreference::serving) usable.insert(endpoint);
     }
     slow_start_.update(vip, usable, std::chrono::seconds{policy.slow_start_seconds}, now,
                        !complete_);
@@ -724,14 +725,20 @@ void VipTable::report_oversized_vips(const std::set<Vip>& touched) {
 }
 
 /// A new task must not inherit the failures of an earlier task at the same endpoint. With polling,
-/// one delta can contain both the removal and the replacement.
+/// one delta can contain both the removal and the replacement. A task that has just passed its
+/// first check is new, too: it may have refused connections as a last resort.
 void VipTable::forget_replaced_backends(const std::set<Vip>& touched, const ClusterDelta& delta) {
   std::set<TaskKey> new_tasks;
   for (const Vip& vip : touched) {
     if (!outliers_.knows(vip) && !probes_.knows(vip)) continue;
     if (new_tasks.empty()) {
       for (const auto& change : delta.tasks) {
-        if (change.after && !change.before) new_tasks.insert(key_of(*change.after));
+        if (!change.after) continue;
+        const bool was_waiting =
+            change.before &&
+            change.before->health_by_marathon != change.after->health_by_marathon &&
+            preference_of(*change.after) == TaskPreference::serving;
+        if (!change.before || was_waiting) new_tasks.insert(key_of(*change.after));
       }
     }
     std::set<Endpoint> unchanged;
@@ -770,19 +777,20 @@ std::optional<TimePoint> VipTable::next() const {
 Candidates VipTable::candidates_of(const Vip& vip, Offered offers) const {
   Candidates merged;
   // If two tasks share an endpoint, the healthier one counts.
-  const auto rank = [](const Candidate& c) { return std::pair{c.host_down ? 0 : 1, c.weight}; };
+  const auto rank = [](const Candidate& c) { return std::pair{c.host_down, c.preference}; };
   const auto merge = [&](bool include_healthy, bool include_unhealthy) {
     bool all_fit = true;
     each_backend(offers, vip, [&](const Offer& offer, const Endpoint& at) {
       if (at == vip.endpoint) return;
-      if (!(offer.weight > 0 && !offer.host_down ? include_healthy : include_unhealthy)) return;
+      if (!(offer.preference == TaskPreference::serving ? include_healthy : include_unhealthy))
+        return;
       if (merged.size() >= kMaxBackends && !merged.contains(at)) {
         all_fit = false;
         return;
       }
-      const Candidate candidate{offer.weight, distance_of(offer), offer.host_down};
+      const Candidate candidate{offer.preference, distance_of(offer), offer.host_down};
       const auto [entry, inserted] = merged.try_emplace(at, candidate);
-      if (!inserted && rank(entry->second) < rank(candidate)) entry->second = candidate;
+      if (!inserted && rank(candidate) < rank(entry->second)) entry->second = candidate;
     });
     return all_fit;
   };
@@ -797,13 +805,20 @@ Candidates VipTable::candidates_of(const Vip& vip, Offered offers) const {
 std::vector<Backend> VipTable::select_from(const Vip& vip, Offered offers,
                                            VipPolicy::Locality locality) const {
   if (vip.protocol != Protocol::tcp) return select(candidates_of(vip, offers), locality, {});
-  std::map<Endpoint, TimePoint> timing_out = outliers_.resting(vip);
-  std::map<Endpoint, TimePoint> refusing;
-  for (const auto& [endpoint, ejection] : probes_.ejections(vip)) {
-    (ejection.refuses ? refusing : timing_out).emplace(endpoint, ejection.since);
+  std::map<Endpoint, TimePoint> timing_out;
+  if (policy_of(offers).eject) {
+    timing_out = outliers_.resting(vip);
+    timing_out.merge(ejected_by_probes(vip, false));
   }
-  if (!policy_of(offers).eject) timing_out.clear();
-  return select(candidates_of(vip, offers), locality, timing_out, refusing);
+  return select(candidates_of(vip, offers), locality, timing_out, ejected_by_probes(vip, true));
+}
+
+std::map<Endpoint, TimePoint> VipTable::ejected_by_probes(const Vip& vip, bool refusing) const {
+  std::map<Endpoint, TimePoint> ejected;
+  for (const auto& [endpoint, ejection] : probes_.ejections(vip)) {
+    if (ejection.refuses == refusing) ejected.emplace(endpoint, ejection.since);
+  }
+  return ejected;
 }
 
 std::vector<Endpoint> VipTable::standby(const Vip& vip) const {
@@ -831,9 +846,14 @@ std::map<Endpoint, VipTable::Fault> VipTable::faults(const Vip& vip) const {
   for (const auto& [backend, ejection] : probes_.ejections(vip)) add(backend, ejection.refuses);
   for (const auto& [backend, refuses] : outages_.failures(vip)) add(backend, refuses);
   const Offered offers = offers_to(vip);
-  if (std::ranges::none_of(offers, &Offer::host_down)) return found;
+  const auto has_fault = [](const auto& one) {
+    return one.host_down || is_last_resort(one.preference);
+  };
+  if (std::ranges::none_of(offers, has_fault)) return found;
   for (const auto& [backend, candidate] : candidates_of(vip, offers)) {
-    if (candidate.host_down) found[backend].host_down = true;
+    if (!has_fault(candidate)) continue;
+    found[backend].host_down = candidate.host_down;
+    found[backend].last_resort = is_last_resort(candidate.preference);
   }
   return found;
 }
@@ -860,20 +880,14 @@ std::vector<TaskKey> VipTable::tasks_of(const Vip& vip) const {
 std::vector<Endpoint> VipTable::usable_of(const Vip& vip, bool bypasses) const {
   std::vector<Endpoint> usable;
   if (vip.protocol != Protocol::tcp || !owners_.contains(vip)) return usable;
-  for (const auto& [endpoint, candidate] : candidates_of(vip, offers_to(vip))) {
+  const Candidates candidates = candidates_of(vip, offers_to(vip));
+  const TaskPreference active = active_preference(candidates, ejected_by_probes(vip, true));
+  if (active == TaskPreference::never) return usable;
+  for (const auto& [endpoint, candidate] : candidates) {
     const bool reachable = !bypasses || candidate.distance != Distance::node;
-    if (candidate.weight > 0 && !candidate.host_down && reachable) usable.push_back(endpoint);
+    if (candidate.preference <= active && reachable) usable.push_back(endpoint);
   }
   return usable;
-}
-
-std::vector<Endpoint> VipTable::serving_backends(const Vip& vip) const {
-  std::vector<Endpoint> backends = usable_of(vip, false);
-  if (!backends.empty() || vip.protocol != Protocol::tcp || !owners_.contains(vip)) return backends;
-  for (const auto& [endpoint, candidate] : candidates_of(vip, offers_to(vip))) {
-    if (candidate.weight > 0) backends.push_back(endpoint);
-  }
-  return backends;
 }
 
 std::vector<Vip> VipTable::set_policy_scope(PolicyScope scope) {
@@ -953,7 +967,7 @@ ProbeSchedule::Outcome VipTable::record_probe(const Vip& vip, const Endpoint& ba
 }
 
 std::map<Vip, TimePoint> VipTable::check_outages(TimePoint now) {
-  auto result = outages_.check([this](const Vip& vip) { return serving_backends(vip); }, now);
+  auto result = outages_.check([this](const Vip& vip) { return usable_of(vip, false); }, now);
   for (const auto& [vip, backend] : result.probes) probes_.expedite(vip, backend);
   return std::move(result.outages);
 }

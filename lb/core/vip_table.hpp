@@ -135,6 +135,7 @@ class VipTable {
 
   struct Fault {
     bool host_down = false;
+    bool last_resort = false;
     bool fails = false;    // connections from this node are refused or time out
     bool refuses = false;  // the former
   };
@@ -204,7 +205,7 @@ class VipTable {
     Places::value_type* place;
     std::optional<Endpoint> at;      // none: it has no backend
     std::optional<Endpoint> inside;  // where its own node reaches it, if that is elsewhere
-    std::uint16_t weight = 0;
+    TaskPreference preference = TaskPreference::never;
     bool host_down = false;
     bool has_group = false;  // network policy may deny some clients
     friend bool operator==(const Offer&, const Offer&) = default;
@@ -257,10 +258,11 @@ class VipTable {
   void update_slow_start(const std::set<Vip>& touched, TimePoint now);
   /// Says which have more backends than there is room for.
   void report_oversized_vips(const std::set<Vip>& touched);
-  /// Those that may take tcp connections of `vip`, sorted; with `bypasses` none of this node's own.
+  /// Returns the backends that may receive TCP connections, sorted: the active class, and the
+  /// better classes, whose members all refuse. With `bypasses`, none on this node.
   std::vector<Endpoint> usable_of(const Vip& vip, bool bypasses) const;
-  /// The usable backends, or the last resort backends if there are none; sorted.
-  std::vector<Endpoint> serving_backends(const Vip& vip) const;
+  /// Returns the backends that are ejected because they refuse connections, or else time out.
+  std::map<Endpoint, TimePoint> ejected_by_probes(const Vip& vip, bool refusing) const;
   void probe_neighbours(const Vip& vip, const Endpoint& backend);
   /// Whoever comes to where another's backend was has no past.
   void forget_replaced_backends(const std::set<Vip>& touched, const ClusterDelta& delta);

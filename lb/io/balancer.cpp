@@ -710,6 +710,7 @@ Balancer::VipStatus Balancer::Impl::vip_status(const Vip& vip) const {
     }
     if (const auto fault = faults.find(backend.endpoint); fault != faults.end()) {
       status.backends.back().host_down = fault->second.host_down;
+      status.backends.back().last_resort = fault->second.last_resort;
       status.backends.back().fails = fault->second.fails;
       status.backends.back().refuses = fault->second.refuses;
     }
@@ -752,7 +753,7 @@ std::map<std::string, Balancer::Failures> Balancer::Impl::failing_vips() const {
   for (const Vip& vip : shared_.table.suspect_vips()) {
     Failures found;
     for (const auto& [endpoint, fault] : shared_.table.faults(vip)) {
-      if (fault.host_down) continue;
+      if (fault.host_down || !fault.fails) continue;
       ++found.backends;
       if (fault.refuses) ++found.refusing;
     }

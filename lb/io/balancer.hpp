@@ -137,8 +137,9 @@ class Balancer {
       bool pending = false;
       std::optional<Endpoint> host_endpoint = {};  // the published port of a local container
       bool host_down = false;
-      bool fails = false;    // connections from this node are refused or time out
-      bool refuses = false;  // the former
+      bool last_resort = false;  // by its task's state; see TaskPreference
+      bool fails = false;        // connections from this node are refused or time out
+      bool refuses = false;      // the former
     };
     std::vector<B> backends;
     /// New connections since this process began, also to backends that have left: never falls.

@@ -20,12 +20,17 @@ def pending_tasks(cluster, node):
     return [task["id"] for task in cluster.get(node, "/v1/tasks?app=/web") if task["state"] == "TASK_RUNNING" and task["health"] == "pending"]
 
 
+def last_resorts(cluster, node):
+    return sum(backend["last_resort"] for vip in cluster.get(node, "/v1/vips") for backend in vip["backend"])
+
+
 def wait_for_tasks(cluster, ready, pending):
-    wait_until(lambda: all(len(pending_tasks(cluster, node)) == pending and cluster.backends(node) == ready for node in cluster.nodes),
-               f"every node has {ready} backends and {pending} pending tasks")
+    wait_until(lambda: all(len(pending_tasks(cluster, node)) == pending and cluster.backends(node) == (ready or pending)
+                           and last_resorts(cluster, node) == (0 if ready else pending) for node in cluster.nodes),
+               f"every node has {ready} ready and {pending} pending tasks, and uses the pending ones only as last resorts")
 
 
-def test_first_task_is_no_backend_until_it_is_ready(cluster, module_directory):
+def test_first_task_is_only_a_last_resort_until_it_is_ready(cluster, module_directory):
     if any(module_directory.iterdir()):  # another case has completed the initial deployment
         cluster.scale_web(0)
         cluster.dev("scale", "/web", 1)

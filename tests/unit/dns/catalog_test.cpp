@@ -312,11 +312,13 @@ TEST_CASE("with healthy_only a name leaves out who takes no connections, unless 
   const std::string instance = instance_label("web", one.id, one.agent_id) + ".marathon.mesos";
   CHECK(ask(*catalog.snapshot(), instance, type::kA).data(1) == Lines{"10.0.0.1"});
   change.tasks = {became(two, task(2, Health::unchecked, true))};
-  CHECK(seen(change) == Lines{"10.0.0.1", "10.0.0.2", "10.0.0.3"});
+  CHECK(seen(change) == Lines{"10.0.0.2"});  // the last resort of a VIP
   change.tasks = {became(task(3, Health::pending), task(3, Health::healthy))};
   CHECK(seen(change) == Lines{"10.0.0.3"});
   change.tasks = {went(task(3, Health::healthy))};
-  CHECK(seen(change) == Lines{"10.0.0.1", "10.0.0.2"});
+  CHECK(seen(change) == Lines{"10.0.0.2"});
+  change.tasks = {went(task(2, Health::unchecked, true))};
+  CHECK(seen(change) == Lines{"10.0.0.1"});
 }
 
 TEST_CASE("an address that every node gives out, like Docker's, has nobody's name") {

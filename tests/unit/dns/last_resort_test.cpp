@@ -38,7 +38,7 @@ Addresses addresses_after(Catalog& catalog, const std::vector<Change<Task>>& cha
 
 }  // namespace
 
-TEST_CASE("DNS omits an unreachable or drained task while its app has any other task") {
+TEST_CASE("DNS omits an unreachable or drained task while its app has a better task") {
   const Task first = numbered_task(1);
   Task unreachable = first;
   unreachable.host_down = unreachable.agent_unreachable = true;
@@ -52,7 +52,12 @@ TEST_CASE("DNS omits an unreachable or drained task while its app has any other 
       Catalog catalog{{.healthy_only = healthy_only}};
       addresses_after(catalog, {came(first)});
       CHECK(addresses_after(catalog, {became(first, demoted)}) == Addresses{"10.0.0.1"});
-      CHECK(addresses_after(catalog, {came(starting)}) == Addresses{"10.0.0.2"});
+      // With healthy_only, a task that has not passed its Mesos check is no better than either.
+      const Addresses with_starting = !healthy_only ? Addresses{"10.0.0.2"}
+                                      : demoted.agent_unreachable
+                                          ? Addresses{"10.0.0.1"}
+                                          : Addresses{"10.0.0.1", "10.0.0.2"};
+      CHECK(addresses_after(catalog, {came(starting)}) == with_starting);
       CHECK(addresses_after(catalog, {went(starting)}) == Addresses{"10.0.0.1"});
       CHECK(addresses_after(catalog, {came(numbered_task(3)), became(demoted, first)}) ==
             Addresses{"10.0.0.1", "10.0.0.3"});

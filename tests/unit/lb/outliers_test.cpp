@@ -109,10 +109,10 @@ TEST_CASE("pasts are bounded, and forgotten in time") {
 TEST_CASE("whom a VIP prefers and whom it leaves out") {
   using Locality = VipPolicy::Locality;
   const auto all = endpoints(4);
-  Candidates candidates{{all[0], {1, Distance::node, false}},
-                        {all[1], {2, Distance::zone, false}},
-                        {all[2], {3, Distance::far, false}},
-                        {all[3], {0, Distance::node, false}}};
+  Candidates candidates{{all[0], {TaskPreference::serving, Distance::node, false}},
+                        {all[1], {TaskPreference::serving, Distance::zone, false}},
+                        {all[2], {TaskPreference::serving, Distance::far, false}},
+                        {all[3], {TaskPreference::never, Distance::node, false}}};
   const auto weights = [&](Locality locality, const std::vector<Endpoint>& resting = {}) {
     std::map<Endpoint, TimePoint> since;
     for (const Endpoint& endpoint : resting) since.emplace(endpoint, kStart);
@@ -123,23 +123,24 @@ TEST_CASE("whom a VIP prefers and whom it leaves out") {
     return found;
   };
   using Found = std::vector<std::uint16_t>;
-  CHECK(weights(Locality::none) == Found{1, 2, 3, 0});
-  CHECK(weights(Locality::zone) == Found{1, 2, 0, 0});
+  CHECK(weights(Locality::none) == Found{1, 1, 1, 0});
+  CHECK(weights(Locality::zone) == Found{1, 1, 0, 0});
   CHECK(weights(Locality::node) == Found{1, 0, 0, 0});
-  CHECK(weights(Locality::node, {all[0]}) == Found{0, 2, 0, 0});
+  CHECK(weights(Locality::node, {all[0]}) == Found{0, 1, 0, 0});
   // No more than half of the three that are usable, so one.
-  CHECK(weights(Locality::none, {all[0], all[1], all[2]}) == Found{0, 2, 3, 0});
-  candidates[all[0]].host_down = true;
-  candidates[all[1]].host_down = true;
-  CHECK(weights(Locality::node) == Found{3, 0});
-  candidates[all[2]].host_down = true;
-  CHECK(weights(Locality::none) == Found{1, 2, 3, 0});
+  CHECK(weights(Locality::none, {all[0], all[1], all[2]}) == Found{0, 1, 1, 0});
+  candidates[all[0]] = {TaskPreference::host_down, Distance::far, true};
+  candidates[all[1]] = {TaskPreference::host_down, Distance::far, true};
+  CHECK(weights(Locality::node) == Found{1, 0});
+  candidates[all[2]] = {TaskPreference::host_down, Distance::far, true};
+  CHECK(weights(Locality::none) == Found{1, 1, 1, 0});
 }
 
 TEST_CASE("those that refuse are left out, however many, but for the last one") {
   const auto four = endpoints(4);
   Candidates candidates;
-  for (const Endpoint& one : four) candidates[one] = {1, Distance::far, false};
+  for (const Endpoint& one : four)
+    candidates[one] = {TaskPreference::serving, Distance::far, false};
   const auto taken = [&](const std::map<Endpoint, TimePoint>& resting,
                          const std::map<Endpoint, TimePoint>& refusing) {
     std::vector<Endpoint> found;
@@ -160,12 +161,33 @@ TEST_CASE("those that refuse are left out, however many, but for the last one") 
                    {four[3], kStart}}) == Found{four[1]});
 }
 
+TEST_CASE("the best class with a backend that accepts connections receives them") {
+  const auto all = endpoints(6);
+  Candidates candidates;
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    candidates[all[i]] = {static_cast<TaskPreference>(i), Distance::far, i == 1 || i == 4};
+  }
+  std::map<Endpoint, TimePoint> refusing;
+  const auto taken = [&] {
+    std::vector<Endpoint> found;
+    for (const Backend& one : select(candidates, VipPolicy::Locality::none, {}, refusing)) {
+      if (one.weight > 0) found.push_back(one.endpoint);
+    }
+    return found;
+  };
+  for (std::size_t i = 0; i + 1 < all.size(); ++i) {
+    CHECK(taken() == std::vector{all[i]});
+    refusing.emplace(all[i], kStart);
+  }
+  CHECK(taken() == std::vector{all[0]});  // clients get its refusal immediately
+}
+
 TEST_CASE("with several resting, those that have rested longest may") {
   const auto four = endpoints(4);
   Candidates candidates;
   std::map<Endpoint, TimePoint> since;
   for (std::size_t i = 0; i < 4; ++i) {
-    candidates[four[i]] = {1, Distance::far, false};
+    candidates[four[i]] = {TaskPreference::serving, Distance::far, false};
     since[four[i]] = kStart - seconds{i};
   }
   const auto chosen = select(candidates, VipPolicy::Locality::none, since);

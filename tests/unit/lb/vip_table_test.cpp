@@ -154,6 +154,7 @@ TEST_CASE("one endpoint of two tasks has the greater weight") {
   VipTable table;
   Task killing = task("1", {literal("10.1.2.3", 80)}, {"192.168.0.1:31000"});
   killing.state = TaskState::killing;
+  killing.health = Health::unhealthy;  // or it would be the last resort
   table.apply(tasks({added(killing)}));
   const Task next = task("2", {literal("10.1.2.3", 80)}, {"192.168.0.1:31000"});
   table.apply(tasks({added(next)}));
