@@ -14,7 +14,7 @@ namespace muster {
 /// The result of Marathon's own checks of a task. Marathon does not report it to Mesos.
 struct CheckedTask {
   TaskKey key;
-  Health health = Health::pending;  // pending: no result yet
+  Health health = Health::pending;  // pending: no result yet; unchecked: it needs none
   std::int64_t since_seconds = 0;   // Unix time of the last change of `health`
   std::string cause;                // Marathon's reason for the failure; may be empty
   friend auto operator<=>(const CheckedTask&, const CheckedTask&) = default;
@@ -28,13 +28,6 @@ struct MarathonAppStatus {
   friend bool operator==(const MarathonAppStatus&, const MarathonAppStatus&) = default;
 };
 
-/// The tasks that Marathon lists for an app. A deleted app has none.
-struct MarathonTaskList {
-  std::string app_id;
-  std::vector<TaskId> tasks;  // sorted
-  friend bool operator==(const MarathonTaskList&, const MarathonTaskList&) = default;
-};
-
 /// The state of the watcher's connection to one Marathon.
 struct MarathonConnection {
   bool connected = false;
@@ -44,6 +37,10 @@ struct MarathonConnection {
 
 /// CheckedTask::cause of a pending task that waits for its readiness check.
 inline constexpr const char* kReadinessCause = "readiness check";
+/// The cause if its deployment was canceled first, so that Marathon will not repeat the check.
+inline constexpr const char* kCanceledCause = "readiness check of a canceled deployment";
+/// CheckedTask::cause of an unhealthy task whose failures Marathon still tolerates.
+inline constexpr const char* kGracePeriodCause = "no success yet in the grace period";
 
 /// A snapshot of one Marathon's state, or the changes since the previous update.
 struct MarathonUpdate {
@@ -51,17 +48,11 @@ struct MarathonUpdate {
   /// If true, tasks and apps that the update does not list no longer exist.
   bool snapshot = false;
   std::vector<CheckedTask> tasks;
-  std::vector<TaskKey> tasks_gone;  // tasks that no longer have a result
+  std::vector<TaskKey> tasks_gone;  // their results are to be deleted
   std::vector<MarathonApp> apps;
   std::vector<std::string> apps_gone;
   std::vector<MarathonAppStatus> app_statuses;
-  /// Tasks of apps with checks that have no result and need not wait for one.
-  std::vector<TaskKey> exempt;
-  std::vector<TaskKey> exempt_gone;
   std::optional<MarathonConnection> connection;  // set if it changed
-  /// The leader may have changed, so all earlier task lists are void.
-  bool task_lists_reset = false;
-  std::vector<MarathonTaskList> task_lists = {};
   friend bool operator==(const MarathonUpdate&, const MarathonUpdate&) = default;
 };
 

@@ -1,6 +1,6 @@
 muster_library(marathon::core
-  HEADERS core/refresh_queue.hpp core/documents.hpp core/hints.hpp core/modes.hpp core/readiness.hpp core/version_cache.hpp core/sse.hpp core/timestamp.hpp core/health_tracker.hpp
-  SOURCES core/refresh_queue.cpp core/documents.cpp core/hints.cpp core/modes.cpp core/readiness.cpp core/version_cache.cpp core/sse.cpp core/timestamp.cpp core/health_tracker.cpp
+  HEADERS core/refresh_queue.hpp core/documents.hpp core/hints.hpp core/modes.hpp core/readiness.hpp core/task_checks.hpp core/sse.hpp core/timestamp.hpp core/health_tracker.hpp
+  SOURCES core/refresh_queue.cpp core/documents.cpp core/hints.cpp core/modes.cpp core/readiness.cpp core/task_checks.cpp core/sse.cpp core/timestamp.cpp core/health_tracker.cpp
   DEPENDS muster::base::json)
 
 muster_library(marathon::io

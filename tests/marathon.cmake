@@ -1,6 +1,6 @@
 muster_test(marathon_core_test LABEL unit
   SOURCES unit/marathon/refresh_queue_test.cpp unit/marathon/documents_test.cpp unit/marathon/emulated_test.cpp unit/marathon/events_test.cpp unit/marathon/readiness_test.cpp
-    unit/marathon/version_cache_test.cpp unit/marathon/health_tracker_test.cpp
+    unit/marathon/health_tracker_test.cpp
   DEPENDS muster::marathon::core muster::dev::core)
 muster_test(marathon_test LABEL unit THREADS
   SOURCES unit/marathon/client_faults_test.cpp unit/marathon/client_proxy_test.cpp unit/marathon/client_test.cpp
@@ -14,6 +14,7 @@ muster_pytest("marathon: health check results apply on every node" e2e/marathon_
 muster_pytest("marathon: new tasks wait for readiness checks on every node" e2e/marathon_readiness_test.py)
 muster_pytest("marathon: muster wait, filters and a slow Marathon behind a proxy" e2e/marathon_wait_test.py TIMED)
 muster_pytest("marathon: requests and events pass through nginx" e2e/marathon_proxy_test.py LABELS long)
+muster_pytest("marathon: each of several Marathons has its own reachability" e2e/several_marathons_test.py)
 
 # The linker replaces the clocks of every program that links this library.
 add_library(muster_virtual_time OBJECT support/virtual_time.cpp)

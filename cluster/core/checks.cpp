@@ -4,6 +4,8 @@
 #include <set>
 #include <utility>
 
+#include "cluster/core/saved_state.hpp"
+
 namespace muster::cluster {
 namespace {
 
@@ -14,6 +16,10 @@ MarathonApp with_edge_labels_only(MarathonApp app) {
   const Labels all = std::exchange(app.labels, {});
   for (const auto& [name, value] : all) keep_edge_label(name, value, app.labels);
   return app;
+}
+
+bool excludes_task(Health health) noexcept {
+  return health == Health::pending || health == Health::unhealthy;
 }
 
 }  // namespace
@@ -47,8 +53,7 @@ Checks::Changes Checks::receive(std::span<const RecordWrite> writes, TimePoint n
     update_validity(*entry, now, changes);
     const Marathon& marathon = entry->second;
     if (marathon.tasks.empty() && marathon.apps.empty() && marathon.watcher == WatcherRecord{} &&
-        marathon.app_statuses.empty() && marathon.unlisted.empty() &&
-        marathon.connection == ConnectionRecord{}) {
+        marathon.app_statuses.empty() && marathon.connection == ConnectionRecord{}) {
       marathons_.erase(entry);
     }
   }
@@ -69,6 +74,7 @@ void Checks::apply(Entry& entry, const RecordWrite& write, Changes& changes) {
       reject(watcher.error());
     }
   } else if (write.key.kind == RecordKind::checked_task) {
+    marathon.restored.erase(TaskId{write.key.id});
     if (!write.value) return put_task(entry, TaskId{write.key.id}, std::nullopt, changes);
     auto task = decode_checked(write.shard, write.key, *write.value);
     if (!task) return reject(task.error());
@@ -98,23 +104,25 @@ void Checks::apply_status(Entry& entry, const RecordWrite& write) {
     auto record = write.value ? decode_connection(write.key, *write.value) : ConnectionRecord{};
     if (!record) return reject(record.error());
     marathon.connection = std::move(*record);
-  } else if (write.key.kind == RecordKind::marathon_unlisted_task) {
-    if (!write.value) {
-      marathon.unlisted.erase(TaskId{write.key.id});
-    } else if (marathon.unlisted.size() < kMaxTasks) {
-      marathon.unlisted.emplace(write.key.id);
-    }
   } else if (write.key.kind == RecordKind::marathon_app_status) {
     const std::string prefix = task_prefix(std::string_view{write.key.id});
-    if (!write.value) {
-      marathon.app_statuses.erase(prefix);
-      return;
-    }
+    if (!write.value) return put_app_status(marathon, prefix, std::nullopt);
     auto status = decode_app_status(write.key, *write.value);
     if (!status) return reject(status.error());
     if (marathon.app_statuses.size() < kMaxApps || marathon.app_statuses.contains(prefix)) {
-      marathon.app_statuses.insert_or_assign(prefix, std::move(*status));
+      put_app_status(marathon, prefix, std::move(*status));
     }
+  }
+}
+
+void Checks::put_app_status(Marathon& marathon, const std::string& prefix,
+                            std::optional<MarathonAppStatus> status) {
+  if (status) {
+    marathon.deleted_apps.erase(prefix);
+    marathon.app_statuses.insert_or_assign(prefix, std::move(*status));
+  } else if (marathon.app_statuses.erase(prefix) > 0) {
+    if (marathon.deleted_apps.size() >= kMaxApps) marathon.deleted_apps.clear();
+    marathon.deleted_apps.insert(prefix);
   }
 }
 
@@ -152,6 +160,7 @@ void Checks::put_task(Entry& entry, const TaskId& id, std::optional<CheckedTask>
     }
     tasks.emplace(id, std::move(*task));
   }
+  needs_saving_ = needs_saving_ || excludes_task(before) || excludes_task(after);
   if (before != after) add_change(entry, id, changes);
 }
 
@@ -176,7 +185,10 @@ Checks::Changes Checks::set_members(std::span<const Member> members, TimePoint n
 
 Checks::Changes Checks::on_timer(TimePoint now) {
   Changes changes;
-  for (Entry& entry : marathons_) update_validity(entry, now, changes);
+  for (Entry& entry : marathons_) {
+    update_validity(entry, now, changes);
+    expire_restored(entry, now, changes);
+  }
   return changes;
 }
 
@@ -192,7 +204,8 @@ void Checks::update_validity(Entry& entry, TimePoint now, Changes& changes) {
   } else if (!marathon.gone_since) {
     marathon.gone_since = now;
   }
-  const bool results_valid = !marathon.gone_since || now < *marathon.gone_since + kGrace;
+  marathon.watched = !marathon.gone_since || now < *marathon.gone_since + kGrace;
+  const bool results_valid = marathon.watched || configured_;
   if (results_valid == marathon.results_valid) return;
   marathon.results_valid = results_valid;
   for (const auto& [id, task] : marathon.tasks) add_change(entry, id, changes);
@@ -201,7 +214,7 @@ void Checks::update_validity(Entry& entry, TimePoint now, Changes& changes) {
 std::optional<TimePoint> Checks::next_deadline() const {
   std::optional<TimePoint> first = take_back_at_;
   for (const auto& [framework, marathon] : marathons_) {
-    if (!marathon.results_valid || !marathon.gone_since) continue;
+    if (!marathon.watched || !marathon.gone_since) continue;
     const TimePoint end = *marathon.gone_since + kGrace;
     if (!first || end < *first) first = end;
   }
@@ -221,6 +234,44 @@ std::vector<CheckedTask> Checks::known(const FrameworkId& framework) const {
   if (entry == marathons_.end() || !entry->second.results_valid) return out;
   for (const auto& [id, task] : entry->second.tasks) out.push_back(task);
   return out;
+}
+
+// ---- saved results ----
+
+std::optional<std::vector<std::byte>> Checks::take_saved() {
+  if (!std::exchange(needs_saving_, false)) return std::nullopt;
+  std::vector<RecordWrite> writes;
+  for (const Entry& entry : marathons_) {
+    for (const auto& [id, task] : entry.second.tasks) {
+      if (!entry.second.results_valid || !excludes_task(task.health)) continue;
+      RecordWrite write = read(entry, checked_key(id));
+      if (write.value) writes.push_back(std::move(write));
+    }
+  }
+  return write_state(writes);
+}
+
+Checks::Changes Checks::restore(std::span<const std::byte> saved, TimePoint now) {
+  auto reader = StateReader::open(saved);
+  if (!reader) return {};
+  Changes changes = receive(reader->next(reader->remaining()), now);
+  for (const auto& [key, health] : changes) marathons_.at(key.framework).restored.insert(key.task);
+  needs_saving_ = false;
+  return changes;
+}
+
+/// Drops the restored results that the replicated shard does not have. A node gets no deletion for
+/// a record that was deleted long ago.
+void Checks::expire_restored(Entry& entry, TimePoint now, Changes& changes) {
+  Marathon& marathon = entry.second;
+  if (marathon.own) marathon.restored.clear();  // the client has inherited them
+  if (marathon.restored.empty() || marathon.watcher == WatcherRecord{}) return;
+  if (!marathon.restored_until)
+    marathon.restored_until = now + kGrace;  // for the rest of the shard
+  if (now < *marathon.restored_until) return;
+  for (const TaskId& id : std::exchange(marathon.restored, {})) {
+    put_task(entry, id, std::nullopt, changes);
+  }
 }
 
 // ---- this node as the watcher ----
@@ -262,30 +313,28 @@ Checks::Changes Checks::observe(const MarathonUpdate& update, TimePoint now) {
   put_tasks(entry, update, changes);
   put_apps(entry, update);
   put_app_statuses(entry, update);
-  put_task_lists(entry.second, update);
   if (update.connection) put_connection(entry, *update.connection);
   return changes;
 }
 
 void Checks::put_tasks(Entry& entry, const MarathonUpdate& update, Changes& changes) {
   const auto& tasks = entry.second.tasks;
-  std::vector<CheckedTask> listed = update.tasks;
-  for (const TaskKey& key : update.exempt) listed.push_back({key, Health::unchecked, 0, {}});
   std::set<TaskId> gone;
   for (const TaskKey& key : update.tasks_gone) gone.insert(key.task);
-  for (const TaskKey& key : update.exempt_gone) gone.insert(key.task);
   if (update.snapshot) {
     for (const auto& [id, task] : tasks) gone.insert(id);
   }
-  for (const CheckedTask& task : listed) gone.erase(task.key.task);
+  for (const CheckedTask& task : update.tasks) gone.erase(task.key.task);
   for (const TaskId& id : gone) {
     if (!tasks.contains(id)) continue;
     put_task(entry, id, std::nullopt, changes);
     write_deletion(entry, checked_key(id));
   }
-  for (const CheckedTask& task : listed) {
+  for (const CheckedTask& task : update.tasks) {
     const auto known = tasks.find(task.key.task);
-    if (known != tasks.end() && known->second == task) continue;
+    const bool is_replicated = known != tasks.end() && known->second == task &&
+                               !entry.second.restored.contains(task.key.task);
+    if (is_replicated) continue;
     put_task(entry, task.key.task, task, changes);
     if (tasks.contains(task.key.task)) write(entry, checked_key(task.key.task), task);
   }
@@ -299,55 +348,16 @@ void Checks::put_app_statuses(Entry& entry, const MarathonUpdate& update) {
   }
   for (const MarathonAppStatus& status : update.app_statuses) gone.erase(status.id);
   for (const std::string& id : gone) {
-    if (statuses.erase(task_prefix(std::string_view{id})) > 0)
-      write_deletion(entry, app_status_key(id));
+    const std::string prefix = task_prefix(std::string_view{id});
+    if (statuses.contains(prefix)) write_deletion(entry, app_status_key(id));
+    put_app_status(entry.second, prefix, std::nullopt);
   }
   for (const MarathonAppStatus& status : update.app_statuses) {
     const std::string prefix = task_prefix(std::string_view{status.id});
     const auto known = statuses.find(prefix);
     if (known == statuses.end() ? statuses.size() >= kMaxApps : known->second == status) continue;
-    statuses.insert_or_assign(prefix, status);
+    put_app_status(entry.second, prefix, status);
     write(entry, app_status_key(status.id), status);
-  }
-}
-
-void Checks::put_task_lists(Marathon& marathon, const MarathonUpdate& update) {
-  auto& lists = marathon.task_lists;
-  if (update.snapshot || update.task_lists_reset) lists.clear();
-  // Deleted apps keep their empty lists, because Mesos may lose their agents later.
-  if (lists.size() >= 2 * kMaxApps) {
-    std::erase_if(lists, [](const auto& list) { return list.second.empty(); });
-  }
-  for (const MarathonTaskList& list : update.task_lists) {
-    std::string prefix = task_prefix(std::string_view{list.app_id});
-    if (lists.size() < 2 * kMaxApps || lists.contains(prefix)) {
-      lists.insert_or_assign(std::move(prefix), list.tasks);
-    }
-  }
-}
-
-void Checks::publish_unlisted(const std::set<TaskKey>& unreachable) {
-  for (Entry& entry : marathons_) {
-    Marathon& marathon = entry.second;
-    if (!marathon.own || !marathon.is_connected()) continue;
-    std::set<TaskId> unlisted;
-    for (auto key = unreachable.lower_bound({entry.first, TaskId{}});
-         key != unreachable.end() && key->framework == entry.first && unlisted.size() < kMaxTasks;
-         ++key) {
-      // An app without a list may be hidden from this account, so its tasks keep their state.
-      const auto list = marathon.task_lists.find(task_prefix(key->task));
-      const bool is_unlisted = list == marathon.task_lists.end()
-                                   ? marathon.unlisted.contains(key->task)
-                                   : !std::ranges::binary_search(list->second, key->task);
-      if (is_unlisted) unlisted.insert(key->task);
-    }
-    for (const TaskId& task : marathon.unlisted) {
-      if (!unlisted.contains(task)) write_deletion(entry, unlisted_key(task));
-    }
-    for (const TaskId& task : unlisted) {
-      if (!marathon.unlisted.contains(task)) write(entry, unlisted_key(task), UnlistedRecord{});
-    }
-    marathon.unlisted = std::move(unlisted);
   }
 }
 
@@ -398,10 +408,6 @@ RecordWrite Checks::read(const Entry& entry, const RecordKey& key) const {
   if (key.kind == RecordKind::marathon_app_status) {
     const auto status = marathon.app_statuses.find(task_prefix(std::string_view{key.id}));
     if (status != marathon.app_statuses.end()) put(encode(status->second));
-  }
-  if (key.kind == RecordKind::marathon_unlisted_task &&
-      marathon.unlisted.contains(TaskId{key.id})) {
-    put(encode(UnlistedRecord{}));
   }
   if (key.kind == RecordKind::checked_task) {
     const auto task = marathon.tasks.find(TaskId{key.id});

@@ -6,9 +6,9 @@
 // results, but only one node, the watcher, queries Marathon (watch.hpp elects it). The watcher
 // writes one shard per Marathon, with a record for each checked task and each app.
 //
-// Results are valid while their watcher is alive, because no other node would update them. They
-// stay valid for kGrace afterwards, so that an unhealthy task gets no traffic before the next
-// watcher has queried Marathon.
+// Results outlast their watcher, so that a failing task gets no traffic however long the next
+// watcher takes to reach Marathon. They expire only if no node is configured to query Marathon any
+// more, because they could then never change.
 //
 // A watcher continues until its successor has taken over the shard, so electing a node that cannot
 // reach Marathon does no harm.
@@ -36,6 +36,7 @@ namespace muster::cluster {
 /// Sans-I/O and single-threaded. The caller passes all returned Changes to Cluster::set_checked().
 class Checks {
  public:
+  /// A Marathon counts as watched for this long after its watcher has left.
   static constexpr Duration kGrace{10'000};
   /// The delay before the elected watcher reclaims a shard that another node took over, as happens
   /// when a partition heals.
@@ -53,16 +54,19 @@ class Checks {
     std::map<TaskId, CheckedTask> tasks;
     std::map<std::string, MarathonApp> apps;
     std::map<std::string, MarathonAppStatus, std::less<>> app_statuses;  // by task_prefix()
-    std::set<TaskId> unlisted;  // tasks on unreachable agents that Marathon no longer lists
-    /// By task_prefix(). Only the watcher has them, because they are not replicated.
-    std::map<std::string, std::vector<TaskId>, std::less<>> task_lists;
+    /// The task_prefix() of the apps that this node saw being deleted. An app that is merely absent
+    /// may be hidden from the watcher's account.
+    std::set<std::string, std::less<>> deleted_apps;
+    std::set<TaskId> restored;  // results from disk that no watcher has confirmed
+    std::optional<TimePoint> restored_until;
     ConnectionRecord connection;
     bool own = false;           // this node is the watcher
-    bool results_valid = true;  // the watcher is alive, or left less than kGrace ago
+    bool watched = true;        // the watcher is alive, or left less than kGrace ago
+    bool results_valid = true;  // it is watched, or a node is configured to take over
     std::optional<TimePoint> gone_since;
 
     /// Returns true if `connection` and `app_statuses` come from the current, live watcher.
-    bool has_status() const noexcept { return results_valid && connection.watcher == watcher; }
+    bool has_status() const noexcept { return watched && connection.watcher == watcher; }
     bool is_connected() const noexcept { return has_status() && connection.connection.connected; }
     /// Returns null if the app with this task_prefix() is unknown.
     const MarathonAppStatus* find_app_status(std::string_view prefix) const;
@@ -76,6 +80,9 @@ class Checks {
   Changes receive(std::span<const RecordWrite>, TimePoint now);
   /// Takes the members whose status or epoch changed.
   Changes set_members(std::span<const Member>, TimePoint now);
+  /// Sets whether any member, alive or not, is configured to query Marathon. Takes effect with the
+  /// next on_timer().
+  void set_configured(bool configured) { configured_ = configured; }
   Changes on_timer(TimePoint now);
   std::optional<TimePoint> next_deadline() const;
 
@@ -86,8 +93,6 @@ class Checks {
   bool is_watching() const;
   /// Applies an update from the local client. The first update of each Marathon must be a snapshot.
   Changes observe(const MarathonUpdate&, TimePoint now);
-  /// Publishes which of the `unreachable` tasks Marathon no longer lists.
-  void publish_unlisted(const std::set<TaskKey>& unreachable);
   /// Notes that another node has taken over one of this node's shards with a higher term.
   void lost(const ShardId&, TimePoint now);
   /// Returns true once when the client must fetch a new snapshot to reclaim a lost shard.
@@ -103,6 +108,12 @@ class Checks {
   const CheckedTask* find(const TaskKey&) const;
   /// Returns a Marathon's valid results, to initialize the client of a new watcher.
   std::vector<CheckedTask> known(const FrameworkId&) const;
+
+  /// Returns the results that exclude tasks, in the format of the saved state, if they have changed
+  /// since the last call.
+  std::optional<std::vector<std::byte>> take_saved();
+  /// Applies the output of take_saved() at startup, so that a restart admits no failing task.
+  Changes restore(std::span<const std::byte> saved, TimePoint now);
 
   std::vector<Problem> take_problems() { return std::exchange(problems_, {}); }
 
@@ -123,15 +134,19 @@ class Checks {
   void apply_status(Entry&, const RecordWrite&);
   void put_tasks(Entry&, const MarathonUpdate&, Changes&);
   void put_app_statuses(Entry&, const MarathonUpdate&);
-  static void put_task_lists(Marathon&, const MarathonUpdate&);
+  static void put_app_status(Marathon&, const std::string& prefix,
+                             std::optional<MarathonAppStatus>);
   void put_connection(Entry&, MarathonConnection);
   bool is_alive(const WatcherRecord&) const;
   void update_validity(Entry&, TimePoint now, Changes&);
+  void expire_restored(Entry&, TimePoint now, Changes&);
   void report_problem(std::string where, std::string what);
 
   NodeId self_;
   std::uint32_t epoch_ = 0;
   bool elected_ = false;
+  bool configured_ = false;
+  bool needs_saving_ = false;
   std::map<std::string, std::uint32_t> alive_;  // the epochs of live nodes, by ID
   std::map<FrameworkId, Marathon> marathons_;
   OwnShards pending_writes_;

@@ -47,10 +47,6 @@ RecordKey app_status_key(const std::string& app_id) {
   return {RecordKind::marathon_app_status, app_id};
 }
 
-RecordKey unlisted_key(const TaskId& task) {
-  return {RecordKind::marathon_unlisted_task, task.str()};
-}
-
 RecordKey connection_key() {
   return {RecordKind::marathon_connection, "connection"};
 }
@@ -156,10 +152,6 @@ Result<MarathonAppStatus, DecodeError> decode_app_status(const RecordKey& key, B
                                    });
   if (failure) return *failure;
   return status;
-}
-
-Result<std::vector<std::byte>, DecodeError> encode(const UnlistedRecord& /*record*/) {
-  return FieldWriter{}.finish();
 }
 
 Result<std::vector<std::byte>, DecodeError> encode(const ConnectionRecord& record) {

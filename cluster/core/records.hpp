@@ -104,7 +104,7 @@ enum class RecordKind : std::uint8_t {
   node_address = 16,  // its key is the address; see NodeAddresses
   marathon_connection = 20,
   marathon_app_status = 21,
-  marathon_unlisted_task = 25,  // its key is the task ID, and its value has no fields
+  marathon_unlisted_task = 25,  // written by 0.4.0, and ignored
   reported_agent = 26,          // its key is the agent ID; see ReportedAgents
 };
 
@@ -184,9 +184,6 @@ struct ConnectionRecord {
   friend bool operator==(const ConnectionRecord&, const ConnectionRecord&) = default;
 };
 
-/// Marks a task on an unreachable agent that Marathon no longer lists.
-struct UnlistedRecord {};
-
 /// A part of a network of containers that all nodes have.
 struct SubnetKey {
   std::string network;
@@ -245,7 +242,6 @@ RecordKey checked_key(const TaskId&);
 RecordKey app_key(const MarathonApp&);
 RecordKey app_status_key(const std::string& app_id);
 RecordKey connection_key();
-RecordKey unlisted_key(const TaskId&);
 RecordKey record_key(const SubnetKey&);
 std::optional<SubnetKey> parse_subnet_key(const RecordKey&);
 std::optional<TaskKey> parse_task_key(const RecordKey&);
@@ -283,7 +279,6 @@ Result<std::vector<std::byte>, DecodeError> encode(const CheckedTask&);
 Result<std::vector<std::byte>, DecodeError> encode(const MarathonApp&);
 Result<std::vector<std::byte>, DecodeError> encode(const MarathonAppStatus&);
 Result<std::vector<std::byte>, DecodeError> encode(const ConnectionRecord&);
-Result<std::vector<std::byte>, DecodeError> encode(const UnlistedRecord&);
 Result<std::vector<std::byte>, DecodeError> encode(const SubnetRecord&);
 
 /// The task comes without framework_name and agent_addresses.

@@ -32,13 +32,6 @@ bool has_serving_instances(const Table& view, const FrameworkId& framework, std:
   return static_cast<std::size_t>(serving) >= instances;
 }
 
-/// A master that cannot reach most agents makes Marathon expunge their tasks, although those
-/// tasks work and cannot be replaced.
-bool are_most_agents_unreachable(const Table& view) {
-  const std::size_t unreachable = view.unseen().size();
-  return unreachable > 1 && unreachable * 2 > view.agents().size();
-}
-
 }  // namespace
 
 void UnwantedTasks::note(const ClusterDelta& delta) {
@@ -54,14 +47,13 @@ void UnwantedTasks::note(const ClusterDelta& delta) {
 std::vector<TaskKey> UnwantedTasks::find(const Table& view, const Checks& checks) const {
   std::vector<TaskKey> unwanted;
   std::map<const MarathonAppStatus*, bool> is_complete;
-  const bool trust_task_lists = !are_most_agents_unreachable(view);
   for (const TaskKey& key : unreachable_) {
     const auto found = checks.marathons().find(key.framework);
     if (found == checks.marathons().end() || !found->second.is_connected()) continue;
     const Checks::Marathon& marathon = found->second;
     const std::string_view prefix = task_prefix(key.task);
     const MarathonAppStatus* const app = marathon.find_app_status(prefix);
-    if (trust_task_lists && marathon.unlisted.contains(key.task)) {
+    if (marathon.deleted_apps.contains(prefix)) {
       unwanted.push_back(key);
     } else if (app != nullptr && app->instances) {
       const auto [entry, is_new] = is_complete.try_emplace(app);

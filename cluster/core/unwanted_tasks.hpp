@@ -9,9 +9,10 @@
 
 namespace muster::cluster {
 
-/// Finds the tasks on unreachable agents that Marathon no longer wants: it has stopped listing
-/// them, or their app has its configured number of serving instances without them. Such a task may
-/// run an old version indefinitely, so it must not be a last resort.
+/// Finds the tasks on unreachable agents that Marathon no longer wants: their app was deleted, or
+/// has its configured number of serving instances without them. Such a task may run an old version
+/// indefinitely, so it must not be a last resort. An expunged task is not unwanted for that reason:
+/// by default, Marathon expunges a task as soon as it is unreachable.
 ///
 /// Tasks that Mesos reports are never unwanted, and nothing is decided while Marathon is
 /// disconnected. Sans-I/O and single-threaded.
@@ -19,7 +20,6 @@ class UnwantedTasks {
  public:
   /// Takes each change of the view.
   void note(const ClusterDelta& delta);
-  const std::set<TaskKey>& unreachable() const noexcept { return unreachable_; }
 
   /// Returns the argument for Cluster::set_unwanted().
   std::vector<TaskKey> find(const Table& view, const Checks& checks) const;

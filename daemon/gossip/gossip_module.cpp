@@ -184,10 +184,10 @@ gossip::NodeCallbacks GossipModule::node_callbacks() {
 bool GossipModule::listen() {
   if (!enabled()) return true;
   join_election();
-  gossip::NodeOptions options = node_options();
   for (const auto& attached : replicator_.owners()) {
     attached.owner->set_identity(self(), identity_.epoch(), signing_error().empty());
   }
+  gossip::NodeOptions options = node_options();  // includes the tags that the owners have set
   const Endpoint first = options.listen;
   std::string addresses = to_string(first);
   for (const Endpoint& other : options.listen_also) addresses += ", " + to_string(other);

@@ -6,7 +6,10 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include <boost/asio/post.hpp>
+
 #include "base/io/periodic.hpp"
+#include "base/io/state_file.hpp"
 #include "base/io/task_group.hpp"
 #include "cluster/core/join_deltas.hpp"
 #include "daemon/capabilities.hpp"
@@ -21,24 +24,46 @@ namespace {
 constexpr Duration kHoldCheckInterval{1'000};  // precise enough for timeouts of 10 s and more
 /// Each search for unwanted tasks scans the apps of all unreachable tasks.
 constexpr Duration kUnwantedCheckInterval{500};
+constexpr std::size_t kMaxSavedResultsBytes = std::size_t{256} << 20;
 
 std::int64_t current_unix_time() {
   return std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
 }
 
+const char* describe_wait(const std::string& cause) {
+  if (cause == kCanceledCause) {
+    return "not ready when its deployment was canceled, so Marathon will not check it again; "
+           "restart the task";
+  }
+  return cause == kReadinessCause ? "waiting for the Marathon readiness check"
+                                  : "waiting for the first Marathon health check";
+}
+
 }  // namespace
 
 MarathonModule::MarathonModule(Runtime& runtime, ClusterState& state, GossipModule& gossip)
-    : state_{state}, gossip_{gossip} {
+    : runtime_{runtime},
+      state_{state},
+      gossip_{gossip},
+      reachable_{metrics::gauge_family(runtime.registry, "muster_marathon_reachable",
+                                       "1 while the querying node can reach this Marathon")} {
   gossip.attach(cluster::ShardKind::marathon, *this);
-  if (runtime.config.marathon.urls.empty()) return;
-  status_.configured = true;
+  status_.configured = !runtime.config.marathon.urls.empty();
+  checks_.set_configured(status_.configured);
+  if (status_.configured || gossip.enabled()) restore_results();
+  if (!status_.configured) return;
   client_ = std::make_unique<marathon::Client>(
       runtime.control(), runtime.workers, config::marathon_options(runtime.config.marathon),
       runtime.registry,
       [this](const MarathonUpdate& update) { deliver(checks_.observe(update, Clock::now())); },
-      [this](const FrameworkId& framework) { return checks_.known(framework); },
-      [this](const std::vector<TaskId>& tasks) { return find_framework(tasks); });
+      marathon::Client::Cluster{
+          .known_results =
+              [this](const FrameworkId& framework) { return checks_.known(framework); },
+          .find_framework = [this](const auto& tasks) { return find_framework(tasks); },
+          .has_task =
+              [this](const TaskKey& key) {
+                return !state_.delivered_complete() || state_.view().rows().contains(key);
+              }});
   if (gossip.enabled()) return;  // update() activates the client
   checks_.elect(true);
   client_->set_active(true);
@@ -54,6 +79,57 @@ void MarathonModule::start(TaskGroup& tasks) {
   }));
 }
 
+void MarathonModule::poll() {
+  clear_removed_marathons();
+  save_results();
+  for (const auto& [framework, marathon] : checks_.marathons()) {
+    prometheus::Gauge*& series = reachable_series_[framework];
+    const bool is_wanted = status_.configured && is_in_use(marathon);
+    if (is_wanted && series == nullptr)
+      series = &reachable_.Add({{"framework_id", framework.str()}});
+    if (is_wanted) series->Set(is_reachable(marathon) ? 1 : 0);
+    if (!is_wanted && series != nullptr) reachable_.Remove(std::exchange(series, nullptr));
+  }
+}
+
+/// Deletes the records of each Marathon that `marathon.urls` no longer lists, because its results
+/// could never change. This is known only once every listed server has been identified.
+void MarathonModule::clear_removed_marathons() {
+  if (client_ == nullptr || !client_->is_active()) return;
+  std::set<FrameworkId> listed;
+  for (const auto& server : client_->status().servers) listed.insert(server.framework);
+  if (listed.contains(FrameworkId{})) return;
+  for (const auto& [framework, marathon] : checks_.marathons()) {
+    const bool has_other_watcher = !marathon.own && !marathon.gone_since;
+    if (listed.contains(framework) || has_other_watcher || !is_in_use(marathon)) continue;
+    MarathonUpdate empty;
+    empty.framework = framework;
+    empty.snapshot = true;
+    deliver(checks_.observe(empty, Clock::now()));
+  }
+}
+
+void MarathonModule::restore_results() {
+  if (runtime_.config.state.directory.empty()) return;
+  saved_results_ = std::filesystem::path{runtime_.config.state.directory} / "marathon";
+  // The saved tasks are restored later, so the delta is empty.
+  if (const auto saved = read_file(saved_results_, kMaxSavedResultsBytes)) {
+    state_.cluster().set_checked(checks_.restore(*saved, Clock::now()));
+  }
+}
+
+/// A failure is not reported here, because the cluster state is saved in the same directory.
+void MarathonModule::save_results() {
+  if (saved_results_.empty() || *is_saving_) return;
+  auto bytes = checks_.take_saved();
+  if (!bytes) return;
+  *is_saving_ = true;
+  asio::post(runtime_.disk, [path = saved_results_, bytes = std::move(*bytes), busy = is_saving_] {
+    static_cast<void>(replace_file(path, bytes));
+    *busy = false;
+  });
+}
+
 void MarathonModule::release_held_tasks() {
   const auto changes = gate_.release(checks_, Clock::now());
   if (!changes.empty()) state_.deliver(state_.cluster().set_checked(changes));
@@ -63,7 +139,6 @@ void MarathonModule::exclude_unwanted_tasks() {
   const TimePoint now = Clock::now();
   if (now < next_unwanted_check_) return;
   next_unwanted_check_ = now + kUnwantedCheckInterval;
-  checks_.publish_unlisted(unwanted_.unreachable());
   if (!state_.cluster().leading()) return;
   const std::vector<TaskKey> tasks = unwanted_.find(state_.view(), checks_);
   if (!tasks.empty()) state_.deliver(state_.cluster().set_unwanted(tasks));
@@ -107,6 +182,7 @@ void MarathonModule::set_identity(const NodeId& self, std::uint32_t epoch, bool 
   if (client_ == nullptr) return;
   if (may_write) {
     election_ = std::make_unique<cluster::Watch>(self, Clock::now());
+    gossip_.set_tag(cluster::kMarathonKey, election_->tag_value());
   } else {
     spdlog::warn(
         "marathon: this node will not connect to Marathon: gossip.publishers is set, and this node "
@@ -136,13 +212,15 @@ bool MarathonModule::members_changed(std::span<const Member> changed) {
 /// Runs the election of the node that connects to Marathon.
 void MarathonModule::update(std::span<const Member> members) {
   const TimePoint now = Clock::now();
+  update_status(members);
+  checks_.set_configured(status_.configured);
   if (const auto changes = checks_.on_timer(now); !changes.empty()) deliver(changes);
   release_held_tasks();
   exclude_unwanted_tasks();
   if (election_ != nullptr) {
     NodeId watcher;
     for (const auto& [framework, marathon] : checks_.marathons()) {
-      if (marathon.results_valid) watcher = NodeId{marathon.watcher.node};
+      if (marathon.watched) watcher = NodeId{marathon.watcher.node};
     }
     checks_.elect(election_->decide(
         members, {gossip_.status().publisher, watcher, client_->status().reachable}, now));
@@ -150,25 +228,17 @@ void MarathonModule::update(std::span<const Member> members) {
     client_->set_active(checks_.is_watching());
     gossip_.set_tag(cluster::kMarathonKey, election_->tag_value());
   }
-  update_status(members);
 }
 
 // ---- Status ----
 
-/// A remote watcher counts as connected only once it has also written records, because a node
-/// advertises "yes" before its first request.
 void MarathonModule::update_status(std::span<const Member> members) {
   MarathonStatus status{.configured = election_ != nullptr};
   for (const Member& member : members) {
-    if (member.status != MemberStatus::alive) continue;
-    if (const auto advertised = member.tag(cluster::kMarathonKey)) {
-      status.configured = true;
-      const bool watches = std::ranges::any_of(checks_.marathons(), [&member](const auto& entry) {
-        return entry.second.watcher.node == member.id.str() && !entry.second.own;
-      });
-      status.reachable = status.reachable || (watches && advertised == "yes");
+    if (member.id != gossip_.self() && member.tag(cluster::kMarathonKey)) status.configured = true;
+    if (member.status == MemberStatus::alive && !member.tag(kCapabilitiesTag)) {
+      status.outdated_nodes.push_back(member.address());
     }
-    if (!member.tag(kCapabilitiesTag)) status.outdated_nodes.push_back(member.address());
   }
   std::ranges::sort(status.outdated_nodes);
   status_ = std::move(status);
@@ -176,10 +246,21 @@ void MarathonModule::update_status(std::span<const Member> members) {
 
 MarathonStatus MarathonModule::current_status() const {
   MarathonStatus status = status_;
+  status.reachable = client_ != nullptr && client_->status().reachable;
+  for (const auto& [framework, marathon] : checks_.marathons()) {
+    if (is_reachable(marathon)) {
+      status.reachable = status.reachable || !marathon.own;
+    } else if (is_in_use(marathon)) {
+      const auto known = state_.view().frameworks().get(framework);
+      status.unreachable.push_back(known == nullptr ? framework.str() : known->name);
+    }
+  }
   if (client_ == nullptr) return status;
-  status.reachable = status.reachable || client_->status().reachable;
   for (const auto& server : client_->status().servers) {
-    if (status.error.empty()) status.error = server.last_error;
+    const auto marathon = checks_.marathons().find(server.framework);
+    const bool has_spare =
+        marathon != checks_.marathons().end() && status.reachable && is_reachable(marathon->second);
+    if (status.error.empty() && !has_spare) status.error = server.last_error;
   }
   return status;
 }
@@ -270,9 +351,9 @@ std::map<TaskKey, std::string> MarathonModule::health_reasons() const {
     if (!marathon.results_valid) continue;
     for (const auto& [id, task] : marathon.tasks) {
       if (task.health == Health::pending) {
-        reasons.emplace(task.key, task.cause == kReadinessCause
-                                      ? "waiting for the Marathon readiness check"
-                                      : "waiting for the first Marathon health check");
+        reasons.emplace(task.key, describe_wait(task.cause));
+      } else if (task.cause == kGracePeriodCause) {
+        reasons.emplace(task.key, "Marathon health check is failing, still in its grace period");
       } else if (task.health == Health::unhealthy) {
         const auto ago = std::max<std::int64_t>(now - task.since_seconds, 0);
         reasons.emplace(task.key, "Marathon health check failed " + std::to_string(ago) + " s ago" +

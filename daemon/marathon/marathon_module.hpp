@@ -1,5 +1,8 @@
 #pragma once
 
+#include <atomic>
+#include <filesystem>
+#include <map>
 #include <memory>
 #include <optional>
 
@@ -11,6 +14,7 @@
 #include "daemon/marathon/marathon_status.hpp"
 #include "daemon/runtime.hpp"
 #include "daemon/scheduler.hpp"
+#include "metrics/instruments.hpp"
 
 namespace muster::daemon {
 
@@ -24,6 +28,7 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   MarathonModule(Runtime& runtime, ClusterState& state, GossipModule& gossip);
 
   void start(TaskGroup& tasks) override;
+  void poll() override;
   void add_status(api::Status& status, TimePoint now) const override;
   void check_health(HealthReport& report) override;
 
@@ -55,8 +60,12 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   void deliver(cluster::Checks::Changes changes);
   void release_held_tasks();
   void exclude_unwanted_tasks();
+  void clear_removed_marathons();
+  void restore_results();
+  void save_results();
   FrameworkId find_framework(const std::vector<TaskId>& tasks) const;
 
+  Runtime& runtime_;
   ClusterState& state_;
   GossipModule& gossip_;
   cluster::Checks checks_;
@@ -66,6 +75,10 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   std::unique_ptr<marathon::Client> client_;  // null without a [marathon] section
   std::unique_ptr<cluster::Watch> election_;  // null without gossip or without a client
   MarathonStatus status_;                     // without the local client's part
+  std::filesystem::path saved_results_;       // empty without a state directory
+  std::shared_ptr<std::atomic<bool>> is_saving_ = std::make_shared<std::atomic<bool>>(false);
+  metrics::GaugeFamily& reachable_;
+  std::map<FrameworkId, prometheus::Gauge*> reachable_series_;
   LogOnce log_once_;
 };
 

@@ -25,18 +25,29 @@ std::string watcher_name(const cluster::Checks::Marathon& marathon,
                          const std::vector<Member>& members) {
   if (marathon.own) return "this node";
   const auto node = std::ranges::find_if(members, [&marathon](const Member& member) {
-    return member.id.str() == marathon.watcher.node && member.status == MemberStatus::alive;
+    return member.id.str() == marathon.watcher.node && member.epoch == marathon.watcher.epoch &&
+           member.status == MemberStatus::alive;
   });
   return node == members.end() ? "nobody" : node->address();
 }
 
 }  // namespace
 
+bool is_reachable(const cluster::Checks::Marathon& marathon) {
+  if (marathon.gone_since) return false;
+  return !marathon.has_status() || marathon.is_connected();  // older watchers write no status
+}
+
+bool is_in_use(const cluster::Checks::Marathon& marathon) {
+  return !marathon.apps.empty() || !marathon.tasks.empty();
+}
+
 api::MarathonStatus marathon_status(const MarathonStatus& status, const cluster::Checks& checks,
                                     const marathon::Client* client, const cluster::Table& view,
                                     const std::vector<Member>& members, TimePoint now) {
   std::vector<api::MarathonFramework> marathons;
   for (const auto& [id, marathon] : checks.marathons()) {
+    if (!marathon.results_valid) continue;
     const auto framework = view.frameworks().get(id);
     const auto unhealthy = std::ranges::count_if(
         marathon.tasks, [](const auto& task) { return task.second.health == Health::unhealthy; });
@@ -65,6 +76,10 @@ void check_marathon(const MarathonStatus& status, HealthReport& report) {
   std::vector<std::string> parts;
   if (!status.reachable) {
     parts.push_back("Marathon is unreachable, so its health check results are stale" +
+                    reason_suffix(status.error));
+  } else if (!status.unreachable.empty()) {
+    parts.push_back("The Marathon of framework " + some_of(status.unreachable, kMaxListed) +
+                    " is unreachable, so its health check results are stale" +
                     reason_suffix(status.error));
   }
   if (!status.outdated_nodes.empty()) {

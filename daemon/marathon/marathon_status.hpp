@@ -16,8 +16,14 @@ struct MarathonStatus {
   bool configured = false;                       // some node has a [marathon] section
   bool reachable = false;                        // such a node can reach a Marathon
   std::string error = {};                        // of this node's client
+  std::vector<std::string> unreachable = {};     // the framework names of unreachable Marathons
   std::vector<std::string> outdated_nodes = {};  // too old to use the results
 };
+
+/// Returns true if a live watcher has not reported an outage of this Marathon.
+bool is_reachable(const cluster::Checks::Marathon& marathon);
+/// Returns false for a Marathon without apps or results, whose outage affects nothing.
+bool is_in_use(const cluster::Checks::Marathon& marathon);
 
 /// `client` is null if this node has no [marathon] section.
 api::MarathonStatus marathon_status(const MarathonStatus& status, const cluster::Checks& checks,

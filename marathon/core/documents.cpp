@@ -45,7 +45,7 @@ class AppReader {
       return std::nullopt;
     }
     app_.definition.id = id;
-    app_.version = time_of(json_, "version");
+    app_.version = Version{time_of(json_, "version")};
     read_labels();
     read_service_ports();
     read_checks();
@@ -130,10 +130,11 @@ class AppReader {
       if (check.get(object) != simdjson::SUCCESS) {
         return problem("health_check", "a health check is not a JSON object");
       }
-      ++app_.checks;
+      ++app_.checks.health_checks;
       const std::string_view protocol = text_of(object, "protocol");
-      app_.checked = app_.checked || protocol.empty() || protocol == "HTTP" ||
-                     protocol == "HTTPS" || protocol == "TCP";
+      if (protocol.empty() || protocol == "HTTP" || protocol == "HTTPS" || protocol == "TCP") {
+        app_.checks.run_by_marathon = true;
+      }
       std::uint64_t number = 0;
       const bool own_port = object["port"].get(number) == simdjson::SUCCESS && number != 0;
       if (object["portIndex"].get(number) != simdjson::SUCCESS) number = 0;
@@ -143,7 +144,7 @@ class AppReader {
     add_modes(checks, app_.definition);
     dom::object versions;
     if (json_["versionInfo"].get(versions) == simdjson::SUCCESS) {
-      app_.config_version = time_of(versions, "lastConfigChangeAt");
+      app_.config_version = Version{time_of(versions, "lastConfigChangeAt")};
       add_scaling_time(text_of(versions, "lastScalingAt"), app_.definition);
     }
   }
@@ -162,7 +163,8 @@ class AppReader {
       if (check["timeoutSeconds"].get(timeout) != simdjson::SUCCESS) {
         timeout = kDefaultReadinessTimeoutSeconds;
       }
-      app_.readiness_timeout = std::chrono::seconds{std::min(timeout, kMaxReadinessTimeoutSeconds)};
+      app_.checks.readiness_timeout =
+          std::chrono::seconds{std::min(timeout, kMaxReadinessTimeoutSeconds)};
     });
     for_each_element("readinessCheckResults", [this](dom::element result) {
       std::string_view task;
@@ -174,9 +176,14 @@ class AppReader {
       bool& all_ready = ready_.try_emplace(task, true).first->second;
       all_ready = all_ready && ready;
     });
-    dom::array deployments;
-    const bool listed = json_["deployments"].get(deployments) == simdjson::SUCCESS;
-    app_.deploying = listed ? deployments.size() > 0 : !ready_.empty();
+    for_each_element("deployments", [this](dom::element deployment) {
+      std::string_view id;
+      if (deployment["id"].get(id) == simdjson::SUCCESS) app_.deployment = id;
+    });
+    // Readiness results exist only during a deployment.
+    if (!ready_.empty() && json_["deployments"].error() != simdjson::SUCCESS) {
+      app_.deployment = "unlisted";
+    }
   }
 
   void read_task(dom::element element) {
@@ -187,7 +194,7 @@ class AppReader {
     AppTask task;
     task.id = TaskId{std::string{id}};
     task.staged_at = time_of(json, "stagedAt");
-    task.version = time_of(json, "version");
+    task.version = Version{time_of(json, "version")};
     const std::int64_t started_at = time_of(json, "startedAt");
     const std::string_view state_text = text_of(json, "state");  // 1.4 and later
     const auto state = parse_task_state(state_text);
@@ -221,24 +228,25 @@ class AppReader {
       if (element.is_null()) continue;  // no result yet, up to Marathon 0.8
       if (element.get(json) != simdjson::SUCCESS) {
         problem("health", "an entry of healthCheckResults is not a JSON object");
-      } else if (auto result = result_of(json, not_before)) {
-        out.results.push_back(std::move(*result));
+      } else {
+        read_result(json, not_before, out);
       }
     }
   }
 
-  static std::optional<CheckResult> result_of(dom::object json, std::int64_t not_before) {
-    CheckResult out;
-    out.first_success = time_of(json, "firstSuccess");
-    out.last_success = time_of(json, "lastSuccess");
-    out.last_failure = time_of(json, "lastFailure");
+  static void read_result(dom::object json, std::int64_t not_before, AppTask& task) {
+    CheckResult result;
+    result.first_success = time_of(json, "firstSuccess");
+    result.last_success = time_of(json, "lastSuccess");
+    result.last_failure = time_of(json, "lastFailure");
     bool alive = false;
     const bool has_alive = json["alive"].get(alive) == simdjson::SUCCESS;
-    const std::int64_t newest = std::max(out.last_success, out.last_failure);
-    if (newest == 0 ? !alive : newest < not_before) return std::nullopt;
-    out.failing = has_alive ? !alive : out.last_failure >= out.last_success;
-    if (out.failing) out.cause = cut_text(text_of(json, "lastFailureCause"), kMaxCause);
-    return out;
+    const std::int64_t newest = std::max(result.last_success, result.last_failure);
+    if (newest == 0 && has_alive && !alive) ++task.grace_failures;
+    if (newest == 0 ? !alive : newest < not_before) return;
+    result.failing = has_alive ? !alive : result.last_failure >= result.last_success;
+    if (result.failing) result.cause = cut_text(text_of(json, "lastFailureCause"), kMaxCause);
+    task.results.push_back(std::move(result));
   }
 
   dom::object json_;

@@ -38,31 +38,44 @@ struct CheckResult {
   friend bool operator==(const CheckResult&, const CheckResult&) = default;
 };
 
+/// Identifies a version of an app. It looks like a time, but has no order: a rollback moves it
+/// backwards, and all rollbacks under one leader share one version.
+enum class Version : std::int64_t {};
+
 struct AppTask {
   TaskId id;
   std::int64_t staged_at = 0;
-  std::int64_t version = 0;  // the app version that defines its checks
-  bool started = false;      // it has reached TASK_RUNNING
+  Version version{};     // of the app definition that has its checks
+  bool started = false;  // it has reached TASK_RUNNING
   /// Excludes failures in the grace period and results of the instance's previous task.
   std::vector<CheckResult> results;
   std::optional<bool> ready = {};  // the result of its readiness check, if there is one
+  /// Checks that have only failed in the grace period. These results have no times, so they may
+  /// belong to the instance's previous task.
+  std::size_t grace_failures = 0;
   friend bool operator==(const AppTask&, const AppTask&) = default;
+};
+
+/// The checks of one version of an app.
+struct CheckSet {
+  std::size_t health_checks = 0;              // run by Marathon or Mesos
+  bool run_by_marathon = false;               // at least one of the health checks
+  std::optional<Duration> readiness_timeout;  // set if there is a readiness check
+
+  /// Returns true if Marathon runs health or readiness checks, whose results Mesos does not have.
+  bool needs_marathon() const noexcept { return run_by_marathon || readiness_timeout.has_value(); }
+  friend bool operator==(const CheckSet&, const CheckSet&) = default;
 };
 
 /// An app and its non-terminal tasks.
 struct App {
   MarathonApp definition;
-  std::int64_t version = 0;         // changes with the definition, including scaling
-  std::int64_t config_version = 0;  // version of the last configuration change, or 0
-  std::size_t checks = 0;           // health checks, run by Marathon or Mesos
-  bool checked = false;             // Marathon runs at least one health check
+  Version version{};         // changes with the definition, including scaling
+  Version config_version{};  // of the last change other than scaling
+  CheckSet checks;
   std::optional<std::uint32_t> instances;
-  std::optional<Duration> readiness_timeout;  // set if the app has a readiness check
-  bool deploying = false;
+  std::string deployment;  // the ID of its deployment, or empty if none is in progress
   std::vector<AppTask> tasks;
-
-  /// Returns true if Marathon runs health or readiness checks, whose results Mesos does not have.
-  bool has_marathon_checks() const noexcept { return checked || readiness_timeout.has_value(); }
   friend bool operator==(const App&, const App&) = default;
 };
 

@@ -6,42 +6,8 @@
 namespace muster::marathon {
 namespace {
 
-std::int64_t seconds(std::int64_t milliseconds) noexcept {
-  return milliseconds / 1000;
-}
-
-/// Returns the time of the first success of any check, or 0.
-std::int64_t first_success_of(const AppTask& task) noexcept {
-  std::int64_t first = 0;
-  for (const CheckResult& result : task.results) {
-    const std::int64_t at = result.first_success;
-    if (at != 0 && (first == 0 || at < first)) first = at;
-  }
-  return first;
-}
-
-/// Returns the newest timestamp in the list, which is a lower bound of Marathon's clock.
-std::int64_t newest_time_of(const std::vector<App>& apps) noexcept {
-  std::int64_t newest = 0;
-  for (const App& app : apps) {
-    for (const AppTask& task : app.tasks) {
-      newest = std::max(newest, task.staged_at);
-      for (const CheckResult& result : task.results) {
-        newest = std::max({newest, result.last_success, result.last_failure});
-      }
-    }
-  }
-  return newest;
-}
-
-/// Returns the time at which the task became healthy. Marathon does not record the first success
-/// after a failure, so the latest success is used then.
-std::int64_t healthy_since(const AppTask& task) noexcept {
-  std::int64_t since = 0;
-  for (const CheckResult& result : task.results) {
-    since = std::max(since, result.last_failure == 0 ? result.first_success : result.last_success);
-  }
-  return seconds(since);
+bool has_result(const std::optional<CheckedTask>& task) noexcept {
+  return task && task->health != Health::unchecked;
 }
 
 }  // namespace
@@ -49,90 +15,63 @@ std::int64_t healthy_since(const AppTask& task) noexcept {
 HealthTracker::HealthTracker(FrameworkId framework, std::vector<CheckedTask> known)
     : framework_{std::move(framework)} {
   for (CheckedTask& task : known) {
-    if (task.key.framework == framework_)
-      inherited_.insert_or_assign(task.key.task, std::move(task));
+    if (task.key.framework != framework_) continue;
+    if (unlisted_.try_emplace(task.key.task, TaskEntry{TaskChecks{task}, task}).second &&
+        task.health != Health::unchecked) {
+      ++checked_;
+    }
   }
 }
 
 MarathonUpdate HealthTracker::apply_all(std::vector<App> apps, bool interrupted, TimePoint now) {
   MarathonUpdate update = new_update();
-  update.snapshot = !has_snapshot_;
-  new_leader_ = !is_same_leader(apps, interrupted);
-  if (new_leader_ || !has_snapshot_) baseline_time_ = newest_time_of(apps);
-  if (new_leader_ && has_snapshot_) {
-    update.task_lists_reset = true;
-    warmup_end_ = now + kLeaderWarmup;
-  }
-  warming_up_ = now < warmup_end_;
   std::map<std::string, AppEntry> before;
   before.swap(apps_);
   for (App& app : apps) {
     auto known = before.extract(app.definition.id);
     if (known) apps_.insert(std::move(known));
-    apply(std::move(app), now, update);
+    apply(std::move(app), interrupted, now, update);
   }
-  for (const auto& [id, app] : before) remove_app(id, app, update);
-  publish_deleted_apps(update);
-  has_snapshot_ = true;
-  new_leader_ = false;
-  inherited_.clear();
+  for (auto& [id, app] : before) remove_app(id, app, update);
+  if (std::exchange(has_snapshot_, true)) return update;
+
+  // A snapshot also lists the inherited results that have not changed.
+  update.snapshot = true;
+  update.tasks.clear();
+  update.tasks_gone.clear();
+  const auto add_results = [&update](const Tasks& tasks) {
+    for (const auto& [id, task] : tasks) {
+      if (task.published) update.tasks.push_back(*task.published);
+    }
+  };
+  for (const auto& [id, app] : apps_) add_results(app.tasks);
+  add_results(unlisted_);
   return update;
 }
 
 MarathonUpdate HealthTracker::apply(App app, TimePoint now) {
   MarathonUpdate update = new_update();
-  warming_up_ = now < warmup_end_;
-  apply(std::move(app), now, update);
+  apply(std::move(app), false, now, update);
   return update;
 }
 
 MarathonUpdate HealthTracker::remove(const std::string& id) {
   MarathonUpdate update = new_update();
-  const auto app = apps_.extract(id);
-  if (!app) return update;
-  remove_app(id, app.mapped(), update);
-  publish_deleted_apps(update);
+  if (auto app = apps_.extract(id)) remove_app(id, app.mapped(), update);
   return update;
 }
 
-void HealthTracker::remove_app(const std::string& id, const AppEntry& app, MarathonUpdate& update) {
-  pending_.erase(id);
-  awaiting_readiness_.erase(id);
-  remove_tasks(app.tasks, update);
-  update.apps_gone.push_back(id);
-  deleted_.insert(id);
-}
-
-void HealthTracker::publish_deleted_apps(MarathonUpdate& update) {
-  if (warming_up_) return;
-  for (const std::string& id : std::exchange(deleted_, {})) {
-    if (!apps_.contains(id)) update.task_lists.push_back({id, {}});
-  }
-}
-
-void HealthTracker::publish_task_list(const std::string& id, AppEntry& app,
-                                      MarathonUpdate& update) const {
-  if (new_leader_ || warming_up_) {
-    app.task_list_published = false;
-    return;
-  }
-  if (std::exchange(app.task_list_published, true)) return;
-  MarathonTaskList& list = update.task_lists.emplace_back(MarathonTaskList{id, {}});
-  list.tasks.reserve(app.tasks.size());
-  for (const auto& [task, entry] : app.tasks) list.tasks.push_back(task);
-}
-
-MarathonUpdate HealthTracker::release_pending() {
+MarathonUpdate HealthTracker::forget_ended_tasks(
+    const std::function<bool(const TaskKey&)>& is_in_mesos) {
   MarathonUpdate update = new_update();
-  for (const std::string& id : std::exchange(pending_, {})) {
-    for (auto& [task, entry] : apps_.at(id).tasks) {
-      if (!entry.published || entry.published->health != Health::pending) continue;
-      if (entry.result.health == Health::pending) entry.result.health = Health::unchecked;
-      entry.is_new = false;
-      publish(entry, entry.result, true, update);
+  for (auto task = unlisted_.begin(); task != unlisted_.end();) {
+    if (is_in_mesos({framework_, task->first})) {
+      ++task;
+    } else {
+      publish(task->second, std::nullopt, update);
+      task = unlisted_.erase(task);
     }
   }
-  awaiting_readiness_.clear();
   return update;
 }
 
@@ -142,186 +81,84 @@ MarathonUpdate HealthTracker::new_update() const {
   return update;
 }
 
-bool HealthTracker::is_same_leader(const std::vector<App>& apps, bool interrupted) const {
-  if (!has_snapshot_) return matches_inherited_results(apps);
-  bool lost = false;
-  for (const App& app : apps) {
-    const auto entry = apps_.find(app.definition.id);
-    if (entry == apps_.end()) continue;
-    for (const AppTask& task : app.tasks) {
-      const auto known = entry->second.tasks.find(task.id);
-      if (known == entry->second.tasks.end() || known->second.first_success == 0) continue;
-      if (known->second.first_success == first_success_of(task)) return true;
-      lost = true;
-    }
-  }
-  return !interrupted && !lost;
-}
-
-/// Returns true if Marathon still reports a result that was inherited from the previous watcher.
-bool HealthTracker::matches_inherited_results(const std::vector<App>& apps) const {
-  for (const App& app : apps) {
-    for (const AppTask& task : app.tasks) {
-      const auto known = inherited_.find(task.id);
-      const bool healthy = known != inherited_.end() && known->second.health == Health::healthy;
-      if (healthy && known->second.since_seconds != 0 &&
-          known->second.since_seconds == seconds(first_success_of(task))) {
-        return true;
-      }
-    }
-  }
-  return false;
-}
-
-void HealthTracker::apply(App app, TimePoint now, MarathonUpdate& update) {
+void HealthTracker::apply(App app, bool interrupted, TimePoint now, MarathonUpdate& update) {
   const std::string id = app.definition.id;
   AppEntry& entry = apps_[id];
-  std::map<TaskId, TaskEntry> before;
-  before.swap(entry.tasks);
+  remember_versions(app, entry);
+  const auto checks_of = [&entry](const AppTask& task) {
+    const auto found = entry.versions.find(task.version);
+    return found == entry.versions.end() ? nullptr : &found->second;
+  };
+  const bool has_checks =
+      app.checks.needs_marathon() || std::ranges::any_of(app.tasks, [&](const AppTask& task) {
+        return checks_of(task) != nullptr && checks_of(task)->needs_marathon();
+      });
+  Tasks before = std::exchange(entry.tasks, {});
   pending_.erase(id);
   awaiting_readiness_.erase(id);
-  const bool has_older_tasks = std::ranges::any_of(
-      app.tasks, [&app](const AppTask& task) { return task.version < app.config_version; });
-  const bool has_serving_tasks = std::ranges::any_of(app.tasks, [&before](const AppTask& task) {
-    const auto known = before.find(task.id);
-    if (known == before.end() || !task.started) return false;
-    return !known->second.published || known->second.published->health == Health::healthy;
-  });
   for (const AppTask& task : app.tasks) {
     if (entry.tasks.contains(task.id)) continue;
-    auto known = before.extract(task.id);
-    if (!known) entry.task_list_published = false;
-    TaskEntry current = known ? std::move(known.mapped()) : new_entry(task);
-    if (new_leader_) {
-      // A pending task may have passed under the previous leader, so it keeps waiting only if other
-      // tasks can take its traffic. The new leader repeats the health and readiness checks.
-      const bool keeps_waiting =
-          has_serving_tasks && current.published && current.published->health == Health::pending;
-      current.is_new = !task.started || keeps_waiting;
-      if (keeps_waiting) current.readiness = {};
-    }
-    CheckedTask result =
-        update_task(current, task, app, {.has_older_tasks = has_older_tasks, .now = now});
-    if (result.health == Health::pending) {
-      pending_.insert(id);
-      if (result.cause == kReadinessCause) awaiting_readiness_.insert(id);
-    }
-    publish(current, std::move(result), app.has_marathon_checks(), update);
+    auto known = before.contains(task.id) ? before.extract(task.id) : unlisted_.extract(task.id);
+    TaskEntry current =
+        known ? std::move(known.mapped()) : TaskEntry{TaskChecks{TaskKey{framework_, task.id}}, {}};
+    current.checks.update(task,
+                          {{&app, &outcomes_, interrupted, now}, checks_of(task), !entry.status});
+    const CheckedTask result = current.checks.result();
+    if (result.health == Health::pending && result.cause.empty()) pending_.insert(id);
+    if (result.cause == kReadinessCause && !app.deployment.empty()) awaiting_readiness_.insert(id);
+    // The other nodes hold back a new task of an app with checks until it has a record.
+    const bool needs_record = has_checks || result.health != Health::unchecked;
+    publish(current, needs_record ? std::optional{result} : std::nullopt, update);
     entry.tasks.emplace(task.id, std::move(current));
   }
-  remove_tasks(before, update);
-  if (!before.empty()) entry.task_list_published = false;
-  publish_task_list(id, entry, update);
-  const MarathonAppStatus status{id, app.instances, app.has_marathon_checks()};
+  unlist(before);
+  const MarathonAppStatus status{id, app.instances, has_checks};
   if (entry.status != status) update.app_statuses.push_back(entry.status.emplace(status));
   if (entry.definition == app.definition) return;
   entry.definition = std::move(app.definition);
   update.apps.push_back(*entry.definition);
 }
 
-/// Returns the combined result of the task's health and readiness checks.
-CheckedTask HealthTracker::update_task(TaskEntry& entry, const AppTask& task, const App& app,
-                                       Readiness::Context context) {
-  if (entry.staged_at != 0 && task.staged_at > entry.staged_at) {
-    // Old Marathon versions restart a task with a persistent volume under the same ID.
-    entry.result.health = Health::unchecked;
-    entry.readiness = {};
-    entry.is_new = true;
-    entry.staged_at = task.staged_at;
+void HealthTracker::remember_versions(const App& app, AppEntry& entry) {
+  if (entry.versions.size() >= kMaxVersions && !entry.versions.contains(app.version)) {
+    std::set<Version> used;
+    for (const AppTask& task : app.tasks) used.insert(task.version);
+    std::erase_if(entry.versions,
+                  [&used](const auto& known) { return !used.contains(known.first); });
   }
-  if (!app.has_marathon_checks()) entry.is_new = false;
-  entry.first_success = first_success_of(task);
-  entry.result = evaluate(entry, task, app);
-  context.is_new = entry.is_new;
-  const bool waits = entry.readiness.update(task, app, context);
-  // The task receives traffic from now on, so a health check that is added later must not remove
-  // it.
-  if (!waits && !app.checked && task.started) entry.is_new = false;
-  const Health health = entry.result.health;
-  if (!waits || health == Health::unhealthy || health == Health::pending) return entry.result;
-  return {entry.result.key, Health::pending, seconds(task.staged_at), kReadinessCause};
+  if (app.config_version != Version{}) entry.versions[app.config_version] = app.checks;
+  entry.versions[app.version] = app.checks;
 }
 
-void HealthTracker::remove_tasks(const std::map<TaskId, TaskEntry>& tasks, MarathonUpdate& update) {
-  for (const auto& [id, entry] : tasks) {
-    if (entry.exempt) update.exempt_gone.push_back({framework_, id});
-    if (!entry.published) continue;
-    update.tasks_gone.push_back({framework_, id});
-    --checked_;
-  }
+void HealthTracker::unlist(Tasks& tasks) {
+  std::erase_if(tasks, [](const auto& task) { return !task.second.published; });
+  unlisted_.merge(tasks);
 }
 
-/// Creates the entry for a task that appears for the first time.
-HealthTracker::TaskEntry HealthTracker::new_entry(const AppTask& task) const {
-  TaskEntry out;
-  out.result.health = Health::unchecked;
-  const auto known = inherited_.find(task.id);
-  if (known != inherited_.end()) out.result = known->second;
-  const bool pending = out.result.health == Health::pending;
-  const bool later = has_snapshot_ && (task.staged_at == 0 || task.staged_at > baseline_time_);
-  out.staged_at = task.staged_at;
-  out.is_new = !task.started || pending || later;
-  return out;
+void HealthTracker::remove_app(const std::string& id, AppEntry& app, MarathonUpdate& update) {
+  pending_.erase(id);
+  awaiting_readiness_.erase(id);
+  unlist(app.tasks);
+  update.apps_gone.push_back(id);
 }
 
-CheckedTask HealthTracker::evaluate(const TaskEntry& before, const AppTask& task,
-                                    const App& app) const {
-  CheckedTask out;
-  out.key = {framework_, task.id};
-  out.health = Health::unchecked;
-  if (!app.checked) return out;
-  const auto since = [&before, &out](Health health, std::int64_t from) {
-    out.health = health;
-    out.since_seconds = before.result.health == health ? before.result.since_seconds : from;
-  };
-  const CheckResult* failure = nullptr;
-  for (const CheckResult& result : task.results) {
-    const bool newer = failure == nullptr || result.last_failure > failure->last_failure;
-    if (result.failing && newer) failure = &result;
-  }
-  if (failure != nullptr) {
-    since(Health::unhealthy, seconds(failure->last_failure));
-    out.cause = failure->cause;
-    return out;
-  }
-  // A task of an older version keeps that version's checks, whose number is unknown.
-  const bool older = task.version < app.config_version;
-  const bool has_all_results =
-      !task.results.empty() && task.results.size() >= (older ? 1 : app.checks);
-  const Health last = before.result.health;
-  if (!has_all_results && (last == Health::unhealthy || last == Health::healthy)) {
-    out = before.result;
-  } else if (!has_all_results && before.is_new && (!older || last == Health::pending)) {
-    since(Health::pending, seconds(task.staged_at));
-  } else if (!task.results.empty()) {
-    since(Health::healthy, healthy_since(task));
-  }
-  return out;
-}
-
-void HealthTracker::publish(TaskEntry& entry, CheckedTask result, bool app_has_checks,
+void HealthTracker::publish(TaskEntry& entry, std::optional<CheckedTask> result,
                             MarathonUpdate& update) {
-  const bool has_result = result.health != Health::unchecked;
-  const bool exempt = app_has_checks && !has_result;
-  if (exempt != std::exchange(entry.exempt, exempt)) {
-    (exempt ? update.exempt : update.exempt_gone).push_back(result.key);
+  if (entry.published == result) return;
+  if (has_result(entry.published)) --checked_;
+  if (has_result(result)) ++checked_;
+  if (result) {
+    update.tasks.push_back(*result);
+  } else {
+    update.tasks_gone.push_back(entry.published->key);
   }
-  if (has_result && entry.published != result) {
-    if (!entry.published) ++checked_;
-    update.tasks.push_back(result);
-    entry.published = std::move(result);
-  } else if (!has_result && entry.published) {
-    --checked_;
-    update.tasks_gone.push_back(result.key);
-    entry.published.reset();
-  }
+  entry.published = std::move(result);
 }
 
 bool is_empty(const MarathonUpdate& update) noexcept {
   return !update.snapshot && update.tasks.empty() && update.tasks_gone.empty() &&
          update.apps.empty() && update.apps_gone.empty() && update.app_statuses.empty() &&
-         update.exempt.empty() && update.exempt_gone.empty() && !update.connection &&
-         !update.task_lists_reset && update.task_lists.empty();
+         !update.connection;
 }
 
 }  // namespace muster::marathon

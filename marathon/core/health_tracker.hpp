@@ -1,7 +1,7 @@
 #pragma once
 
 #include <cstddef>
-#include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -11,89 +11,73 @@
 #include "base/marathon_news.hpp"
 #include "marathon/core/documents.hpp"
 #include "marathon/core/readiness.hpp"
+#include "marathon/core/task_checks.hpp"
 
 namespace muster::marathon {
 
-/// Converts one Marathon's responses to updates of app definitions and task health.
+/// Converts one Marathon's responses to updates of app definitions and task results.
 ///
-/// - unhealthy: a check failed most recently. This persists until the next result, even across
-/// leader changes.
-/// - healthy: all checks succeeded most recently. This also persists while a result is missing.
-/// - pending: a check has no result, and the task started under the current leader. A task that
-/// waits for its readiness check is pending, too. It outlasts a leader change if other tasks serve.
-/// - no result otherwise, so the task receives traffic. A new leader starts without results, and a
-/// missing result never removes an active backend.
+/// Marathon stops listing a task before it ends, for example when its app is deleted. The task then
+/// keeps its result until Mesos has ended it; see forget_ended_tasks().
 class HealthTracker {
  public:
-  /// A new leader's task lists are withheld for this long, because it may still load its state.
-  static constexpr Duration kLeaderWarmup{30'000};
-
   /// `known` contains the results that this node or another watcher published earlier.
   HealthTracker(FrameworkId framework, std::vector<CheckedTask> known);
 
   /// Applies the app list. The first update is a snapshot; later updates contain changes.
-  ///
-  /// `interrupted` means that the leader may have changed since the previous list. The leader is
-  /// considered unchanged if a known result is still present.
+  /// `interrupted` means that the leader may have changed since the previous response.
   MarathonUpdate apply_all(std::vector<App> apps, bool interrupted, TimePoint now = {});
   /// Applies the response for one app.
   MarathonUpdate apply(App app, TimePoint now = {});
   /// Removes an app that no longer exists.
   MarathonUpdate remove(const std::string& id);
-  /// Admits all pending tasks. Called after a long Marathon outage.
-  MarathonUpdate release_pending();
+  /// Takes effect with the next response for the deployment's apps.
+  void end_deployment(std::string id, DeploymentOutcomes::Outcome outcome) {
+    outcomes_.add(std::move(id), outcome);
+  }
+  /// Removes the results of the tasks that neither Marathon nor Mesos lists.
+  MarathonUpdate forget_ended_tasks(const std::function<bool(const TaskKey&)>& is_in_mesos);
 
   std::size_t apps() const noexcept { return apps_.size(); }
-  /// Apps with pending tasks. They are polled, because a lost event would block those tasks.
+  /// Apps with tasks that await their first health check, whose event could be lost.
   const std::set<std::string>& pending() const noexcept { return pending_; }
-  /// The subset of pending() that waits for readiness checks, for which Marathon sends no events.
+  /// Apps with readiness checks in progress, for which Marathon sends no events.
   const std::set<std::string>& awaiting_readiness() const noexcept { return awaiting_readiness_; }
   /// The number of tasks with a result.
   std::size_t checked() const noexcept { return checked_; }
 
  private:
+  /// Versions that no task has are dropped above this number. They are kept until then, because
+  /// Marathon relaunches an instance with its own version.
+  static constexpr std::size_t kMaxVersions = 32;
+
   struct TaskEntry {
-    CheckedTask result;  // of the health checks alone; Health::unchecked if there is none
-    Readiness readiness;
-    bool is_new = false;             // the task started under the current leader
-    std::int64_t first_success = 0;  // changes when the leader changes
-    std::int64_t staged_at = 0;
+    TaskChecks checks;
     std::optional<CheckedTask> published;  // the result in the last update
-    bool exempt = false;                   // the last update listed the task as exempt
   };
+  using Tasks = std::map<TaskId, TaskEntry>;
   struct AppEntry {
     std::optional<MarathonApp> definition;  // as last published
     std::optional<MarathonAppStatus> status;
-    std::map<TaskId, TaskEntry> tasks;
-    bool task_list_published = false;
+    std::map<Version, CheckSet> versions;
+    Tasks tasks;
   };
 
   MarathonUpdate new_update() const;
-  bool is_same_leader(const std::vector<App>& apps, bool interrupted) const;
-  bool matches_inherited_results(const std::vector<App>& apps) const;
-  void apply(App app, TimePoint now, MarathonUpdate& update);
-  CheckedTask update_task(TaskEntry& entry, const AppTask& task, const App& app,
-                          Readiness::Context context);
-  void remove_tasks(const std::map<TaskId, TaskEntry>& tasks, MarathonUpdate& update);
-  void remove_app(const std::string& id, const AppEntry& app, MarathonUpdate& update);
-  void publish_task_list(const std::string& id, AppEntry& app, MarathonUpdate& update) const;
-  void publish_deleted_apps(MarathonUpdate& update);
-  TaskEntry new_entry(const AppTask& task) const;
-  CheckedTask evaluate(const TaskEntry& before, const AppTask& task, const App& app) const;
-  void publish(TaskEntry& entry, CheckedTask result, bool app_has_checks, MarathonUpdate& update);
+  void apply(App app, bool interrupted, TimePoint now, MarathonUpdate& update);
+  static void remember_versions(const App& app, AppEntry& entry);
+  void unlist(Tasks& tasks);
+  void remove_app(const std::string& id, AppEntry& app, MarathonUpdate& update);
+  void publish(TaskEntry& entry, std::optional<CheckedTask> result, MarathonUpdate& update);
 
   const FrameworkId framework_;
-  std::map<TaskId, CheckedTask> inherited_;  // cleared after the first app list
   std::map<std::string, AppEntry> apps_;
+  Tasks unlisted_;  // published tasks that Marathon does not list
+  DeploymentOutcomes outcomes_;
   std::set<std::string> pending_;
   std::set<std::string> awaiting_readiness_;
-  std::set<std::string> deleted_;  // apps whose empty task lists are withheld
-  TimePoint warmup_end_{};
-  bool warming_up_ = false;  // as of the latest response
   std::size_t checked_ = 0;
   bool has_snapshot_ = false;
-  bool new_leader_ = false;         // the list being applied is a leader's first
-  std::int64_t baseline_time_ = 0;  // the newest time in that list; later tasks are new
 };
 
 bool is_empty(const MarathonUpdate& update) noexcept;

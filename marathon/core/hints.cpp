@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/json/scan.hpp"
-#include "marathon/core/timestamp.hpp"
 
 namespace muster::marathon {
 namespace {
@@ -36,14 +35,16 @@ void read_step(JsonScan& scan, Hint& hint) {
   });
 }
 
-/// Reads only the steps and the version, because a plan's group trees can be large.
+/// Reads only the steps, because a plan's group trees can be large.
 void read_plan(JsonScan& scan, Hint& hint) {
   scan.object([&](std::string_view key) {
-    if (key == "steps") {
-      scan.array([&] { read_step(scan, hint); });
-    } else if (key == "version") {
-      hint.version = parse_timestamp(unquoted(scan.skip()));
-    }
+    if (key == "steps") scan.array([&] { read_step(scan, hint); });
+  });
+}
+
+void read_definition(JsonScan& scan, Hint& hint) {
+  scan.object([&](std::string_view key) {
+    if (key == "id") add_app(hint, unquoted(scan.skip()));
   });
 }
 
@@ -75,8 +76,10 @@ Hint parse_hint(const SseEvent& event) {
       add_app(hint, unquoted(scan.skip()));
     } else if (key == "eventType") {
       type = unquoted(scan.skip());
-    } else if (key == "version" || key == "runSpecVersion") {
-      hint.version = parse_timestamp(unquoted(scan.skip()));
+    } else if (key == "id") {
+      hint.deployment = unquoted(scan.skip());
+    } else if (key == "appDefinition") {
+      read_definition(scan, hint);
     } else if (key == "plan") {
       read_plan(scan, hint);
     }
@@ -85,8 +88,9 @@ Hint parse_hint(const SseEvent& event) {
   if (!wanted) return {};
   hint.type = type;
   // A deployment without app IDs may have changed any app.
-  const bool deployed = type == "deployment_success";
-  hint.all = hint.all || (deployed && hint.apps.empty());
+  const bool ends_deployment = type == "deployment_success" || type == "deployment_failed";
+  if (!ends_deployment) hint.deployment.clear();
+  hint.all = hint.all || (ends_deployment && hint.apps.empty());
   if (hint.all) hint.apps.clear();
   return hint;
 }

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <array>
-#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -11,21 +10,27 @@
 namespace muster::marathon {
 
 /// The subscribed event types, which report changes of tasks, health and apps. The first confirms
-/// the subscription. `instance_health_changed_event` is omitted because it duplicates
-/// `health_status_changed_event`.
-inline constexpr std::array<std::string_view, 8> kEventTypes{
-    "event_stream_attached",     "status_update_event",  "instance_changed_event",
-    "failed_health_check_event", "app_terminated_event", "health_status_changed_event",
-    "deployment_info",           "deployment_success"};
+/// the subscription. A failure in the grace period sends only `instance_health_changed_event`.
+inline constexpr std::array<std::string_view, 12> kEventTypes{"event_stream_attached",
+                                                              "status_update_event",
+                                                              "instance_changed_event",
+                                                              "failed_health_check_event",
+                                                              "health_status_changed_event",
+                                                              "instance_health_changed_event",
+                                                              "api_post_event",
+                                                              "group_change_success",
+                                                              "app_terminated_event",
+                                                              "deployment_info",
+                                                              "deployment_success",
+                                                              "deployment_failed"};
 
 /// The apps that an event refers to. Events can be lost or reordered, so they only trigger requests
-/// for the current state.
+/// for the current state. The exception is the outcome of a deployment, which only events report.
 struct Hint {
   std::string type;  // one of kEventTypes, or empty for other events
   std::vector<std::string> apps;
-  /// The app version in the event, in Unix milliseconds; 0 if it has none.
-  std::int64_t version = 0;
-  bool all = false;  // any app may have changed
+  std::string deployment;  // its ID, in the event for the end of a deployment
+  bool all = false;        // any app may have changed
 };
 
 Hint parse_hint(const SseEvent& event);

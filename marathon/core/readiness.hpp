@@ -1,40 +1,71 @@
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <optional>
+#include <string>
+#include <utility>
 
 #include "base/time.hpp"
 #include "marathon/core/documents.hpp"
 
 namespace muster::marathon {
 
+/// The outcomes of the latest deployments, from Marathon's events.
+class DeploymentOutcomes {
+ public:
+  enum class Outcome : std::uint8_t { unknown, succeeded, canceled };
+
+  void add(std::string deployment, Outcome outcome);
+  Outcome find(const std::string& deployment) const;
+
+ private:
+  /// An outcome is needed only until the next response for its apps.
+  static constexpr std::size_t kMaxEntries = 1000;
+
+  std::deque<std::pair<std::string, Outcome>> entries_;  // newest first
+};
+
 /// Decides whether one task must wait for its readiness check.
 ///
-/// Marathon runs these checks only during a deployment, and discards the results when the
-/// deployment step ends. A missing result therefore means either "not checked yet" or "ready". A
-/// new task waits for a missing result only until its first check must have completed.
+/// Marathon runs these checks only during a deployment step. It sends no event for a passed check,
+/// and discards all results when the step ends or is canceled. A result that disappears therefore
+/// says nothing, and the outcome of the deployment decides. If that event was missed, the app's
+/// tasks show whether the deployment has reached its goal.
 class Readiness {
  public:
   /// Added to the check's timeout, for Marathon to start the check and store the result.
   static constexpr Duration kResultMargin{5'000};
 
+  enum class State : std::uint8_t {
+    undecided,    // the task has not started, and no deployment has claimed it
+    not_checked,  // it started outside a deployment, or has no readiness check
+    waiting,
+    canceled,  // its deployment was canceled while it waited, so it will not be checked again
+    deployed,  // its deployment has reached its goal without a reported outcome
+    passed,
+  };
   struct Context {
-    bool is_new = false;           // the task started under the current Marathon leader
-    bool has_older_tasks = false;  // the app has tasks of an earlier configuration
+    const App* app = nullptr;
+    const DeploymentOutcomes* outcomes = nullptr;
+    bool interrupted = false;  // the leader may have changed since the previous response
     TimePoint now{};
   };
 
-  /// Applies a response for the task's app. Returns true if the task must wait.
-  bool update(const AppTask&, const App&, const Context&);
+  explicit Readiness(State state = State::undecided) : state_{state} {}
+
+  /// Applies a response for the task's app. `timeout` is that of the task's readiness check.
+  void update(const AppTask& task, std::optional<Duration> timeout, const Context& context);
+  State state() const noexcept { return state_; }
 
  private:
-  enum class State : std::uint8_t { awaiting_result, result_optional, passed };
+  void update_without_result(const AppTask& task, Duration timeout, const Context& context);
 
-  bool awaits_first_result(const AppTask&, const App&, const Context&);
-
-  State state_ = State::awaiting_result;
-  bool replaces_tasks_ = false;        // older tasks existed when this task started
-  std::optional<TimePoint> deadline_;  // for the first result; set once the task runs
+  State state_;
+  std::string deployment_;  // in which the task waited; empty if another watcher saw that
+  bool had_result_ = false;
+  std::optional<TimePoint> deadline_;  // for a missing result to appear
 };
 
 }  // namespace muster::marathon

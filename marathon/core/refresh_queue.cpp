@@ -6,13 +6,15 @@ namespace muster::marathon {
 namespace {
 
 constexpr int kIdleFactor = 10;  // list requests use at most a tenth of the time
+/// A request for one app is weighed as this many entries of the list.
+constexpr std::size_t kRequestCost = 10;
 
 }  // namespace
 
 void RefreshQueue::add(const std::string& app, TimePoint now) {
   const auto known = apps_.find(app);
   if (overflowed_ || (known != apps_.end() && known->second.due)) return;
-  if (queued_ == kMaxApps) {
+  if (queued_ >= capacity_) {
     overflowed_ = true;
     return add_all(now);
   }
@@ -22,6 +24,10 @@ void RefreshQueue::add(const std::string& app, TimePoint now) {
 
 void RefreshQueue::add_all(TimePoint now) {
   if (!all_.due) add(all_, now);
+}
+
+void RefreshQueue::set_app_count(std::size_t apps) noexcept {
+  capacity_ = std::max(kMaxApps, apps / kRequestCost);
 }
 
 std::optional<RefreshQueue::Request> RefreshQueue::next() const {

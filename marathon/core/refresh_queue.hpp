@@ -14,7 +14,8 @@ namespace muster::marathon {
 /// replaces them, which bounds requests and memory for any number of events.
 class RefreshQueue {
  public:
-  static constexpr std::size_t kMaxApps = 20;          // with more, the list is fetched
+  /// The list is fetched if more apps than this, and more than a tenth of all apps, are queued.
+  static constexpr std::size_t kMaxApps = 20;
   static constexpr Duration kMinInterval{20};          // between requests for the same target
   static constexpr Duration kMaxInterval{1'000};       // for the list; a quarter for one app
   static constexpr Duration kMaxSlowInterval{10'000};  // for the list of a slow server
@@ -26,6 +27,8 @@ class RefreshQueue {
 
   void add(const std::string& app, TimePoint now);
   void add_all(TimePoint now);
+  /// Sets the number of apps that Marathon has.
+  void set_app_count(std::size_t apps) noexcept;
   /// Returns the request that is due first, if any.
   std::optional<Request> next() const;
   /// Removes a request from the queue. A later add() schedules another request.
@@ -44,8 +47,9 @@ class RefreshQueue {
   static void start(Entry& item, TimePoint now, Duration window, Duration max_interval);
 
   std::map<std::string, Entry> apps_;
+  std::size_t capacity_ = kMaxApps;
   std::size_t queued_ = 0;   // entries of apps_ that are due
-  bool overflowed_ = false;  // kMaxApps was exceeded, so the list is fetched next
+  bool overflowed_ = false;  // the capacity was exceeded, so the list is fetched next
   Entry all_;
 };
 

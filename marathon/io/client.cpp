@@ -15,7 +15,8 @@ namespace asio = boost::asio;
 
 Marathon& Shared::marathon_of(const FrameworkId& framework) {
   auto& marathon = marathons[framework];
-  if (!marathon) marathon = std::make_unique<Marathon>(control, framework, known(framework));
+  if (!marathon)
+    marathon = std::make_unique<Marathon>(control, framework, cluster.known_results(framework));
   return *marathon;
 }
 
@@ -36,9 +37,9 @@ void Shared::publish_connection(const FrameworkId& framework, MarathonConnection
 void Shared::handle_outages() {
   for (const auto& [framework, marathon] : marathons) {
     if (marathon->followed) continue;
-    const auto outage = Clock::now() - marathon->last_contact;
-    if (outage >= options.outage_after) publish_connection(framework, {});
-    if (outage >= options.release_pending) publish(marathon->tracker.release_pending());
+    if (Clock::now() - marathon->last_contact >= options.outage_after) {
+      publish_connection(framework, {});
+    }
   }
 }
 
@@ -62,8 +63,7 @@ void Shared::update_status() {
 class Client::Impl {
  public:
   Impl(asio::any_io_executor control, asio::thread_pool& workers, ClientOptions options,
-       prometheus::Registry& registry, OnUpdate on_update, Known known,
-       FindFramework find_framework)
+       prometheus::Registry& registry, OnUpdate on_update, Cluster cluster)
       : options_{std::move(options)},
         shared_{.control = control,
                 .workers = workers,
@@ -71,8 +71,7 @@ class Client::Impl {
                 .metrics = ClientMetrics{registry},
                 .resolver = Resolver{control},
                 .on_update = std::move(on_update),
-                .known = std::move(known),
-                .find_framework = std::move(find_framework)},
+                .cluster = std::move(cluster)},
         change_{control, asio::steady_timer::time_point::max()} {
     MUSTER_ASSERT(!options_.urls.empty());
     reset();
@@ -136,11 +135,9 @@ class Client::Impl {
 };
 
 Client::Client(asio::any_io_executor control, asio::thread_pool& workers, ClientOptions options,
-               prometheus::Registry& registry, OnUpdate on_update, Known known,
-               FindFramework find_framework)
+               prometheus::Registry& registry, OnUpdate on_update, Cluster cluster)
     : impl_{std::make_unique<Impl>(std::move(control), workers, std::move(options), registry,
-                                   std::move(on_update), std::move(known),
-                                   std::move(find_framework))} {}
+                                   std::move(on_update), std::move(cluster))} {}
 Client::~Client() = default;
 
 asio::awaitable<void> Client::run() {

@@ -40,8 +40,8 @@ struct ClientOptions {
   Duration refresh_interval{60'000};   // full refresh; Marathon can drop events
   Duration events_again{60'000};       // until a failed event stream is retried
   Duration pending_interval{5'000};    // polling of apps with pending tasks
-  Duration release_pending{30'000};    // outage after which pending tasks are admitted
   Duration readiness_interval{1'000};  // polling of apps that wait for readiness checks
+  Duration store_delay{750};           // until an announced change is read a second time
   Duration buffering_limit{5'000};     // a stream whose first event takes longer is buffered
   Duration outage_after{3'000};        // a shorter interruption is not published
   Duration backoff_min{100};
@@ -63,17 +63,21 @@ struct ClientOptions {
 class Client {
  public:
   using OnUpdate = std::function<void(const MarathonUpdate&)>;
-  /// Returns the results that another watcher or an earlier run published. Called before a
-  /// Marathon's first update.
-  using Known = std::function<std::vector<CheckedTask>(const FrameworkId&)>;
-
-  /// Returns the framework that runs one of these tasks according to Mesos, or an empty ID.
-  /// Identifies a Marathon whose /v2/info is not readable.
-  using FindFramework = std::function<FrameworkId(const std::vector<TaskId>&)>;
+  /// The node's cluster state, as far as the client needs it.
+  struct Cluster {
+    /// Returns the results that another watcher or an earlier run published. Called before a
+    /// Marathon's first update.
+    std::function<std::vector<CheckedTask>(const FrameworkId&)> known_results;
+    /// Returns the framework that runs one of these tasks according to Mesos, or an empty ID.
+    /// Identifies a Marathon whose /v2/info is not readable.
+    std::function<FrameworkId(const std::vector<TaskId>&)> find_framework;
+    /// Returns false if Mesos has ended the task.
+    std::function<bool(const TaskKey&)> has_task;
+  };
 
   Client(boost::asio::any_io_executor control, boost::asio::thread_pool& workers,
-         ClientOptions options, prometheus::Registry& registry, OnUpdate on_update, Known known,
-         FindFramework find_framework);
+         ClientOptions options, prometheus::Registry& registry, OnUpdate on_update,
+         Cluster cluster);
   Client(const Client&) = delete;
   Client& operator=(const Client&) = delete;
   ~Client();

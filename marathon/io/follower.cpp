@@ -28,7 +28,6 @@ constexpr std::size_t kMaxInlineResponse = std::size_t{64} * 1024;
 struct ParsedApps {
   Problems problems{};
   MarathonUpdate update{};
-  VersionCache versions{};
   std::string error{};  // empty if the response was valid
 };
 
@@ -37,7 +36,6 @@ ParsedApps apply_response(HealthTracker& tracker, const std::string& app, std::s
   auto apps = app.empty() ? parse_apps(body) : parse_app(body);
   if (!apps) return {.error = "the response is " + std::string{to_string(apps.error())}};
   ParsedApps out{.problems = std::move(apps->problems)};
-  for (const App& each : apps->list) out.versions.add(each);
   if (app.empty()) {
     out.update = tracker.apply_all(std::move(apps->list), interrupted, Clock::now());
   } else if (apps->list.empty() || apps->list.front().definition.id != app) {
@@ -63,7 +61,9 @@ class Claim {
   Marathon& marathon_;
 };
 
-constexpr std::size_t kMaxDeferredHints = 16;  // events kept during one app request
+// Limits of the state that events leave behind while no request completes.
+constexpr std::size_t kMaxAnnouncedApps = 1000;
+constexpr std::size_t kMaxEndedDeployments = 1000;
 
 /// Returns true if the status means that a retry would fail, too: the server is too old, or a proxy
 /// or the account's permissions block the stream.
@@ -178,8 +178,6 @@ asio::awaitable<Follower::Outcome> Follower::run_session() {
 asio::awaitable<Follower::Outcome> Follower::follow(Marathon& marathon) {
   const Claim claim{marathon};
   queue_ = {};
-  current_app_.clear();
-  deferred_hints_.clear();
   streaming_ = false;
   if (!resumes_polling_) {
     interrupted_ = true;
@@ -209,28 +207,23 @@ asio::awaitable<void> Follower::refresh_apps(Marathon& marathon, Outcome& outcom
     if (!streaming_ && complete && now - begun >= options.events_again) co_return;
     const Duration interval = streaming_ ? options.refresh_interval : options.poll_interval;
     if (complete && now - *complete >= interval) queue_.add_all(now);
-    if (complete) poll_pending_apps(marathon, now);
+    TimePoint next = complete ? schedule_polls(marathon, now) : now + options.pending_interval;
     const auto request = queue_.next();
     if (!request || request->due > now) {
-      TimePoint next = now + pending_interval(marathon);
       if (complete && *complete + interval > now) next = std::min(next, *complete + interval);
       co_await wait_until(request ? std::min(request->due, next) : next);
       continue;
     }
     queue_.start(request->app, now);
-    current_app_ = request->app;
     auto reading = fetch_apps(marathon, request->app);
     const Response answer = co_await std::move(reading);
-    current_app_.clear();
-    for (const Hint& hint : std::exchange(deferred_hints_, {})) {
-      if (!version_cache_.covers(request->app, hint)) schedule_refresh(request->app);
-    }
     outcome.error = answer.error;
     if (answer.error.empty()) {
       failures = 0;
       if (request->app.empty()) {
         complete = Clock::now();
         queue_.record_list_duration(std::chrono::duration_cast<Duration>(*complete - now));
+        queue_.set_app_count(marathon.tracker.apps());
       }
       outcome.attempt = Attempt::stable;
       record_success(marathon);
@@ -263,7 +256,6 @@ asio::awaitable<Follower::Response> Follower::fetch_apps(Marathon& marathon, std
   Response answer = co_await std::move(getting);
   if (!app.empty() && answer.status == 404) {
     if (is_app_not_found(answer.body)) {
-      version_cache_.remove(app);
       shared_.publish(marathon.tracker.remove(app));
     } else {
       schedule_refresh({});
@@ -278,6 +270,9 @@ asio::awaitable<Follower::Response> Follower::fetch_apps(Marathon& marathon, std
     co_return Response{.status = answer.status};
   }
   if (!answer.error.empty()) co_return answer;
+  for (auto& [id, outcome] : std::exchange(ended_deployments_, {})) {
+    marathon.tracker.end_deployment(std::move(id), outcome);
+  }
   const bool small = answer.body.size() <= kMaxInlineResponse;
   auto work = [&tracker = marathon.tracker, app, body = std::move(answer.body),
                interrupted = interrupted_] {
@@ -298,30 +293,30 @@ asio::awaitable<Follower::Response> Follower::fetch_apps(Marathon& marathon, std
     shared_.metrics.count_problem("app", error);
     schedule_refresh({});
   }
-  if (app.empty()) {
-    interrupted_ = false;
-    version_cache_ = std::move(parsed.versions);
-  } else {
-    version_cache_.update(app, std::move(parsed.versions));
-  }
+  if (app.empty()) interrupted_ = false;
   shared_.publish(parsed.update);
   co_return Response{.status = answer.status};
 }
 
-Duration Follower::pending_interval(const Marathon& marathon) const {
+/// Queues the requests that no event triggers, and returns when to call it again.
+TimePoint Follower::schedule_polls(Marathon& marathon, TimePoint now) {
   const ClientOptions& options = shared_.options;
-  return marathon.tracker.awaiting_readiness().empty() ? options.pending_interval
-                                                       : options.readiness_interval;
-}
-
-/// Polls apps with pending tasks, in case the event for a passed check was lost. Readiness checks
-/// produce no events at all.
-void Follower::poll_pending_apps(const Marathon& marathon, TimePoint now) {
-  const std::set<std::string>& pending = marathon.tracker.pending();
-  if (pending.empty() || now - last_pending_poll_ < pending_interval(marathon)) return;
-  last_pending_poll_ = now;
-  if (pending.size() > RefreshQueue::kMaxApps / 2) return queue_.add_all(now);
-  for (const std::string& app : pending) schedule_refresh(app);
+  HealthTracker& tracker = marathon.tracker;
+  if (now >= next_pending_poll_) {
+    next_pending_poll_ = now + options.pending_interval;
+    for (const std::string& app : tracker.pending()) schedule_refresh(app);
+    shared_.publish(tracker.forget_ended_tasks(shared_.cluster.has_task));
+  }
+  if (now >= next_readiness_poll_) {
+    next_readiness_poll_ = now + options.readiness_interval;
+    for (const std::string& app : tracker.awaiting_readiness()) schedule_refresh(app);
+  }
+  if (reread_at_ && now >= *reread_at_) {
+    reread_at_.reset();
+    for (const std::string& app : announced_apps_) schedule_refresh(app);
+  }
+  const TimePoint next = std::min(next_pending_poll_, reread_at_.value_or(next_pending_poll_));
+  return tracker.awaiting_readiness().empty() ? next : std::min(next, next_readiness_poll_);
 }
 
 /// Updates the server's status after a successful request.
@@ -412,19 +407,26 @@ asio::awaitable<std::string> Follower::read_events(http::HttpSession& session,
 void Follower::on_event(const SseEvent& event) {
   const Hint hint = parse_hint(event);
   shared_.metrics.count_event(hint.type);
-  if (hint.all) queue_.add_all(Clock::now());
-  bool queued = hint.all;
-  for (const std::string& app : hint.apps) {
-    if (version_cache_.covers(app, hint)) continue;
-    // Most events come in pairs, and the response in progress may already cover this one.
-    if (app == current_app_ && deferred_hints_.size() < kMaxDeferredHints) {
-      deferred_hints_.push_back(hint);
-      continue;
-    }
-    schedule_refresh(app);
-    queued = true;
+  if (hint.type.empty()) return;
+  if (hint.all) schedule_refresh({});
+  for (const std::string& app : hint.apps) schedule_refresh(app);
+  note_deployment_event(hint);
+  wake_.cancel();
+}
+
+void Follower::note_deployment_event(const Hint& hint) {
+  if (hint.type == "deployment_info") {
+    announced_apps_.insert(hint.apps.begin(), hint.apps.end());
+    if (hint.all || announced_apps_.size() > kMaxAnnouncedApps) announced_apps_ = {std::string{}};
+    if (!reread_at_) reread_at_ = Clock::now() + shared_.options.store_delay;
+  } else if (hint.type == "group_change_success") {
+    reread_at_.reset();
+    for (const std::string& app : std::exchange(announced_apps_, {})) schedule_refresh(app);
+  } else if (!hint.deployment.empty() && ended_deployments_.size() < kMaxEndedDeployments) {
+    using enum DeploymentOutcomes::Outcome;
+    ended_deployments_.emplace_back(hint.deployment,
+                                    hint.type == "deployment_success" ? succeeded : canceled);
   }
-  if (queued) wake_.cancel();
 }
 
 void Follower::fall_back_to_polling(std::string reason) {
@@ -595,7 +597,7 @@ asio::awaitable<Follower::Outcome> Follower::identify_by_tasks() {
     auto parsing = on_worker<Sample>(shared_.workers, std::move(parse));
     const Sample tasks = co_await std::move(parsing);
     if (!tasks) co_return Outcome{sentence(url_, "/v2/apps did not return an app list")};
-    const FrameworkId framework = shared_.find_framework(*tasks);
+    const FrameworkId framework = shared_.cluster.find_framework(*tasks);
     if (!framework.empty()) server().framework = framework;
     if (!server().framework.empty()) co_return Outcome{};
     server().state = "connecting";

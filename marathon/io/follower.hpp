@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -21,7 +22,6 @@
 #include "marathon/core/health_tracker.hpp"
 #include "marathon/core/hints.hpp"
 #include "marathon/core/refresh_queue.hpp"
-#include "marathon/core/version_cache.hpp"
 #include "marathon/io/client.hpp"
 #include "marathon/io/client_metrics.hpp"
 
@@ -50,8 +50,7 @@ struct Shared {
   ClientMetrics metrics;
   Resolver resolver;
   Client::OnUpdate on_update;
-  Client::Known known;
-  Client::FindFramework find_framework;
+  Client::Cluster cluster;
   Client::Status status{};
   bool active = false;
   std::map<FrameworkId, std::unique_ptr<Marathon>> marathons{};
@@ -59,7 +58,7 @@ struct Shared {
   Marathon& marathon_of(const FrameworkId& framework);
   void publish(const MarathonUpdate& update) const;
   void publish_connection(const FrameworkId& framework, MarathonConnection connection);
-  /// Reports unreachable Marathons, and admits their pending tasks if the outage is long.
+  /// Reports unreachable Marathons.
   void handle_outages();
   /// Recomputes the overall status and gauges from the servers' states.
   void update_status();
@@ -93,6 +92,7 @@ class Follower {
   boost::asio::awaitable<std::string> read_events(http::HttpSession& session, TimePoint requested);
   void fall_back_to_polling(std::string reason);
   void on_event(const SseEvent& event);
+  void note_deployment_event(const Hint& hint);
   boost::asio::awaitable<void> refresh_apps(Marathon& marathon, Outcome& outcome);
   boost::asio::awaitable<Response> fetch_apps(Marathon& marathon, std::string app);
   boost::asio::awaitable<Response> get(std::string target);
@@ -102,8 +102,7 @@ class Follower {
   boost::asio::awaitable<void> wait_until(TimePoint time);
 
   void schedule_refresh(const std::string& app);
-  Duration pending_interval(const Marathon& marathon) const;
-  void poll_pending_apps(const Marathon& marathon, TimePoint now);
+  TimePoint schedule_polls(Marathon& marathon, TimePoint now);
   bool is_configured(const http::Url& url) const;
   Response error_response(const http::Url& url, unsigned status, std::string what,
                           const std::string& path) const;
@@ -122,11 +121,15 @@ class Follower {
   Backoff backoff_;
   Backoff denied_;
   RefreshQueue queue_;
-  VersionCache version_cache_;
-  std::string current_app_;           // the app being fetched, or empty
-  std::vector<Hint> deferred_hints_;  // its events during that request
-  boost::asio::steady_timer wake_;    // canceled when a request is queued
-  TimePoint last_pending_poll_{};
+  boost::asio::steady_timer wake_;  // canceled when a request is queued
+  /// Marathon announces a deployment before it stores the definitions. These apps are read again
+  /// once it has, and at `reread_at_` in case that event is missing. An empty ID means all apps.
+  std::set<std::string> announced_apps_;
+  std::optional<TimePoint> reread_at_;
+  /// Passed to the tracker between responses, because a worker may be using it.
+  std::vector<std::pair<std::string, DeploymentOutcomes::Outcome>> ended_deployments_;
+  TimePoint next_pending_poll_{};
+  TimePoint next_readiness_poll_{};
   bool streaming_ = false;        // the event stream works, so polling is unnecessary
   std::string polling_reason_;    // why the event stream is unusable, if that is known
   bool resumes_polling_ = false;  // the previous session ended only to retry the event stream

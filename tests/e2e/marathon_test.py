@@ -3,12 +3,15 @@
 import contextlib
 import subprocess
 import sys
+import time
 import urllib.parse
 
 import pytest
 
 from testkit import line_mentions, mentions, wait_until
 from testkit.cluster import WEB_URL, Cluster, app
+
+WATCHER_GRACE_SECONDS = 10  # Checks::kGrace
 
 # Sends requests until its standard input ends, and at least 101 of them. Prints the numbers of requests and failures.
 CLIENT = """
@@ -131,6 +134,23 @@ def test_results_survive_a_publisher_change_until_the_task_recovers(cluster, unh
         cluster.wait_for_backends(3)
 
 
+def test_results_survive_the_loss_of_marathon_and_of_the_querying_node_together(cluster, unhealthy_task):
+    watcher, = wait_until(lambda: len(nodes := polling_nodes(cluster)) == 1 and nodes)
+    others = [node for node in cluster.nodes if node != watcher]
+    cluster.dev("marathon", "refuse", "503")
+    try:
+        with cluster.daemon_killed(watcher):
+            end = time.monotonic() + WATCHER_GRACE_SECONDS + 3
+            wait_until(lambda: time.monotonic() > end or any(cluster.backends(node) != 2 for node in others))
+            assert [cluster.backends(node) for node in others] == [2, 2]
+        cluster.wait_for_backends(2)
+        series, = (line for line in cluster.scrape(others[0]).splitlines() if line.startswith("muster_marathon_reachable{"))
+        assert series.endswith(" 0")
+    finally:
+        cluster.dev("marathon", "start")
+    wait_until(lambda: cluster.metric(others[0], series.split()[0]) == 1, "Marathon is reachable again")
+
+
 def test_new_task_is_served_during_a_marathon_outage(cluster, healthy_tasks):
     with reported_marathon_outage(cluster):
         cluster.dev("scale", "/web", 4)
@@ -143,5 +163,10 @@ def test_nodes_without_gossip_each_poll_marathon_and_report_its_outage(directory
     with Cluster([web_app(directory)], options=["--marathon"], config="[gossip]\nenabled = false\n") as cluster:
         wait_until(lambda: polling_nodes(cluster) == [1, 2, 3], "every node polls Marathon")
         cluster.wait_for_backends(3)
+        (directory / cluster.tasks("/web")[0]["task"]).unlink()
+        cluster.wait_for_backends(2)
         with reported_marathon_outage(cluster):
-            pass
+            wait_until(lambda: cluster.has_problem(1, "marathon"))  # by then, the node has saved the result
+            cluster.restart_daemons(1)
+            wait_until(lambda: cluster.get(1, "/v1/tasks"), "the node has restored its state")
+            cluster.wait_for_backends(2)

@@ -12,7 +12,7 @@ namespace {
 
 void check(const MarathonUpdate& update) {
   for (const CheckedTask& task : update.tasks) {
-    MUSTER_ASSERT(!task.key.task.empty() && task.health != Health::unchecked);
+    MUSTER_ASSERT(!task.key.task.empty());
     MUSTER_ASSERT(task.cause.size() <= kMaxCause);
   }
   for (const MarathonApp& app : update.apps) {

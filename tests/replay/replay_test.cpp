@@ -1,7 +1,5 @@
 // Replays the recorded histories of a real Marathon to the daemon's own clients, in virtual time.
 
-#include <map>
-#include <set>
 #include <string>
 
 #include <doctest/doctest.h>
@@ -14,21 +12,6 @@
 
 namespace muster::testing::replay {
 namespace {
-
-/// The rules that the daemon is known to break, by history. Any other result fails the test, so a
-/// fix must remove its entry.
-const std::map<std::string, std::set<std::string>> kExpectedFailures{
-    {"check-type-change", {"6a6e3836: an unhealthy task is a backend"}},
-    {"delete-lingering", {"8ab6613b: an unhealthy task is a backend"}},
-    {"lost-agent-default", {"d96feccf: the last good task is no backend"}},
-    {"stuck-forced", {"a72b64df: an unready task is a backend"}},
-    {"stuck-forced-default",
-     {"1fb88c4f: an unready task is a backend", "1fb88c50: an unready task is a backend"}},
-    {"stuck-rollback", {"44bf3d15: an unready task is a backend"}},
-    {"stuck-stopped",
-     {"4c12c405: an unready task is a backend",
-      "40719f93: a task that does not listen is a backend"}},
-};
 
 /// By this time, every history has recorded the first response of each URL, and nothing has
 /// changed.
@@ -89,9 +72,7 @@ TEST_CASE("replay: the backends follow the truth in each history of a real Marat
   for (const std::string& name : names) {
     const Judge judge = replay(load_history(name));
     INFO(name, judge.report());
-    const auto expected = kExpectedFailures.find(name);
-    const bool must_pass = expected == kExpectedFailures.end();
-    CHECK(judge.violations() == (must_pass ? std::set<std::string>{} : expected->second));
+    CHECK(judge.violations().empty());
     CHECK(judge.checks_with_good_backend() > 0);
   }
 }

@@ -95,7 +95,7 @@ TEST_CASE("the watcher's results apply on all nodes") {
   }
 }
 
-TEST_CASE("the results of a departed watcher expire after the grace period") {
+TEST_CASE("the results of a departed watcher expire only if no node can take over") {
   Pair nodes;
   nodes.a.elect(true);
   nodes.a.observe(snapshot({checked("two", Health::unhealthy)}), kStart);
@@ -114,11 +114,47 @@ TEST_CASE("the results of a departed watcher expire after the grace period") {
   CHECK(nodes.b.set_members(update, kStart).empty());
   REQUIRE(nodes.b.next_deadline() == kStart + Checks::kGrace);
   CHECK(nodes.b.on_timer(kStart + Checks::kGrace - Duration{1}).empty());
-  CHECK(nodes.b.find(key("two")) != nullptr);
-  CHECK(nodes.b.on_timer(kStart + Checks::kGrace) ==
+  nodes.b.set_configured(true);
+  CHECK(nodes.b.on_timer(kStart + std::chrono::hours{1}).empty());
+  CHECK(nodes.b.known(kMarathon) == std::vector{checked("two", Health::unhealthy)});
+  CHECK_FALSE(nodes.b.marathons().at(kMarathon).has_status());
+  nodes.b.set_configured(false);
+  CHECK(nodes.b.on_timer(kStart + std::chrono::hours{1}) ==
         Checks::Changes{{key("two"), Health::unchecked}});
   CHECK(nodes.b.find(key("two")) == nullptr);
   CHECK_FALSE(nodes.b.next_deadline());
+}
+
+TEST_CASE("a restarted node keeps failing tasks out until a watcher reports otherwise") {
+  Checks before;
+  before.elect(true);
+  CHECK_FALSE(before.take_saved());
+  const MarathonUpdate results =
+      snapshot({checked("one", Health::healthy), checked("two", Health::unhealthy)});
+  before.observe(results, kStart);
+  const auto saved = before.take_saved();
+  REQUIRE(saved);
+  CHECK_FALSE(before.take_saved());
+
+  Pair nodes;
+  nodes.b.set_configured(true);
+  CHECK(nodes.b.restore(std::span{*saved}.first(saved->size() - 1), kStart).empty());
+  CHECK(nodes.b.restore(*saved, kStart) == Checks::Changes{{key("two"), Health::unhealthy}});
+  const TimePoint later = kStart + std::chrono::hours{1};
+  CHECK(nodes.b.on_timer(later).empty());
+  SUBCASE("as the next watcher, it replicates them") {
+    nodes.b.elect(true);
+    nodes.b.observe(snapshot(nodes.b.known(kMarathon)), later);
+    CHECK(nodes.replicate(nodes.b, nodes.a) == Checks::Changes{{key("two"), Health::unhealthy}});
+  }
+  SUBCASE("the watcher's shard has no such result") {
+    nodes.a.elect(true);
+    nodes.a.observe(snapshot({}), later);
+    nodes.replicate(nodes.a, nodes.b, later);
+    CHECK(nodes.b.on_timer(later).empty());
+    CHECK(nodes.b.on_timer(later + Checks::kGrace) ==
+          Checks::Changes{{key("two"), Health::unchecked}});
+  }
 }
 
 TEST_CASE("a new watcher inherits the results, and takes over after its first snapshot") {

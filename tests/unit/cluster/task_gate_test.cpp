@@ -79,7 +79,7 @@ TEST_CASE("the gate holds a new task of a checked app until the watcher reports 
     nodes.update.tasks = {{key("web"), expected, 1, ""}};
   }
   SUBCASE("as exempt") {
-    nodes.update.exempt = {key("web")};
+    nodes.update.tasks = {{key("web"), expected, 0, ""}};
   }
   SUBCASE("or Marathon is unreachable") {
     nodes.update.connection = MarathonConnection{};

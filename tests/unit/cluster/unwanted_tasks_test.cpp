@@ -3,7 +3,6 @@
 #include "cluster/core/unwanted_tasks.hpp"
 
 #include <memory>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -41,16 +40,15 @@ class MarathonNodes {
     update.framework = FrameworkId{"f1"};
     watcher_.observe(update, publisher.now);
   }
-  /// Without `instances`, the app is deleted.
-  void set_app(std::optional<std::uint32_t> instances, const std::vector<Task>& tasks) {
+  void set_instances(std::uint32_t instances) {
     MarathonUpdate update;
-    if (instances) {
-      update.app_statuses = {{"/web", instances}};
-    } else {
-      update.apps_gone = {"/web"};
-    }
-    update.task_lists = {{"/web", {}}};
-    for (const Task& task : tasks) update.task_lists[0].tasks.push_back(task.id);
+    update.app_statuses = {{"/web", instances}};
+    observe(update);
+  }
+  void delete_app() {
+    set_instances(1);
+    MarathonUpdate update;
+    update.apps_gone = {"/web"};
     observe(update);
   }
   /// Runs the periodic check on both nodes, and returns the task's state.
@@ -60,7 +58,6 @@ class MarathonNodes {
       all.tasks.push_back({nullptr, entry.second});
     cluster::UnwantedTasks unwanted;
     unwanted.note(all);
-    watcher_.publish_unlisted(unwanted.unreachable());
     replica_.receive(watcher_.take_own().writes, publisher.now);
     publisher.cluster.set_unwanted(unwanted.find(publisher.cluster.view(), replica_));
     return publisher.state_of(task);
@@ -82,20 +79,17 @@ TEST_CASE("an unreachable task that Marathon no longer wants is not a last resor
   const Task peer = task_on(2, instance_id(2));
   MarathonNodes nodes;
   nodes.publisher.snapshot({old, peer});
-  nodes.set_app(2, {old, peer});
+  nodes.set_instances(2);
   nodes.publisher.snapshot({peer}, {1});
   REQUIRE(nodes.state_of(old) == "last resort");
-  SUBCASE("expunged") {
-    nodes.set_app(2, {peer});
-  }
   SUBCASE("enough instances") {
-    nodes.set_app(1, {old, peer});
+    nodes.set_instances(1);
   }
   SUBCASE("scaled to 0") {
-    nodes.set_app(0, {old, peer});
+    nodes.set_instances(0);
   }
   SUBCASE("deleted") {
-    nodes.set_app(std::nullopt, {});
+    nodes.delete_app();
   }
   CHECK(nodes.state_of(old) == "replaced");
   CHECK(nodes.state_of(peer) == "serving");
@@ -109,7 +103,7 @@ TEST_CASE("an app that was deleted before its agent became unreachable has no la
   const Task old = task_on(1, instance_id(1));
   MarathonNodes nodes;
   nodes.publisher.snapshot({old});
-  nodes.set_app(std::nullopt, {});
+  nodes.delete_app();
   CHECK(nodes.state_of(old) == "serving");
   nodes.publisher.snapshot({}, {1});
   CHECK(nodes.state_of(old) == "replaced");
@@ -118,46 +112,43 @@ TEST_CASE("an app that was deleted before its agent became unreachable has no la
 TEST_CASE("a last resort stays unless a connected Marathon no longer wants it") {
   Task old = task_on(1, instance_id(1));
   Task peer = task_on(2, instance_id(2));
-  std::set<int> unreachable{1};
   MarathonNodes nodes;
   MarathonUpdate update;
   SUBCASE("the account cannot read the app") {}
   SUBCASE("Marathon is disconnected") {
-    nodes.set_app(0, {});
+    nodes.set_instances(0);
     update.connection = MarathonConnection{};
-  }
-  SUBCASE("the leader has changed") {
-    nodes.set_app(2, {});
-    update.task_lists_reset = true;
   }
   SUBCASE("the other instance is unhealthy") {
     peer.health = Health::unhealthy;
-    nodes.set_app(1, {old, peer});
+    nodes.set_instances(1);
   }
   SUBCASE("a pod has the ID of a deleted app") {
     old.id = TaskId{instance_id(1, "api")};
-    nodes.set_app(std::nullopt, {});
+    nodes.delete_app();
   }
-  SUBCASE("the master has lost most agents") {
-    unreachable = {1, 2};
-    nodes.set_app(2, {});
+  SUBCASE("the app wants more instances than serve") {
+    nodes.set_instances(2);
+  }
+  SUBCASE("the app was deleted and created again") {
+    nodes.delete_app();
+    nodes.set_instances(2);
   }
   nodes.observe(update);
   nodes.publisher.snapshot({old, peer});
-  nodes.publisher.snapshot(unreachable.contains(2) ? std::vector<Task>{} : std::vector{peer},
-                           unreachable);
+  nodes.publisher.snapshot({peer}, {1});
   CHECK(nodes.state_of(old) == "last resort");
 }
 
-TEST_CASE("an older single instance serves again once Marathon has expunged the newer one") {
+TEST_CASE("an older single instance serves again once the unreachable newer one is unwanted") {
   const Task older = task_on(1, instance_id(1), 1000);
   const Task newer = task_on(2, instance_id(2), 2000);
   MarathonNodes nodes;
   nodes.publisher.snapshot({older, newer});
-  nodes.set_app(1, {older, newer});
+  nodes.set_instances(1);
   nodes.publisher.snapshot({older}, {2});
   CHECK(nodes.state_of(newer) == "last resort");
-  nodes.set_app(1, {older});
+  nodes.set_instances(0);
   CHECK(nodes.state_of(newer) == "superseded");
   CHECK(nodes.state_of(older) == "serving");
 }

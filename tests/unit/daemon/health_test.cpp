@@ -249,6 +249,13 @@ TEST_CASE("each problem kind is reported with its cause") {
        Level::warn,
        {"it refused"}},
       {[](Inputs& p) {
+         p.marathon =
+             MarathonStatus{.configured = true, .reachable = true, .unreachable = {"team"}};
+       },
+       "marathon",
+       Level::warn,
+       {"team"}},
+      {[](Inputs& p) {
          p.marathon = MarathonStatus{
              .configured = true, .reachable = true, .outdated_nodes = {"10.0.0.2", "10.0.0.3"}};
        },

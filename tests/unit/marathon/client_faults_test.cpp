@@ -91,7 +91,7 @@ TEST_CASE("a silent stream is closed, and one that ends immediately is retried w
   fixture.server().apps = {{"/a", app_text("a", CheckOutcome::passed)}};
   fixture.start();
   REQUIRE(fixture.until([&] { return fixture.server().request_count("/v2/events") >= 3; }));
-  CHECK(fixture.updates <= 2);  // the snapshot, and the task lists once the leader is confirmed
+  CHECK(fixture.updates <= 1);  // the snapshot
   fixture.server().override_response = [](const std::string& target) {
     return target.starts_with("/v2/events")
                ? std::optional<std::string>{"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n"}
@@ -103,9 +103,9 @@ TEST_CASE("a silent stream is closed, and one that ends immediately is retried w
   CHECK(fixture.health_summary() == "a=healthy");
 }
 
-TEST_CASE("a pending instance is admitted after a timeout while Marathon is down") {
+TEST_CASE("a pending instance stays so while Marathon is down") {
   ClientFixture fixture;
-  fixture.options.release_pending = Duration{2000};
+  fixture.options.outage_after = Duration{20};
   fixture.server().apps = {{"/a", app_text("a", CheckOutcome::failed)}};
   fixture.start();
   REQUIRE(fixture.wait_for_health("a=unhealthy"));
@@ -116,9 +116,8 @@ TEST_CASE("a pending instance is admitted after a timeout while Marathon is down
     return http_response("502 Bad Gateway", "");
   };
   fixture.server().close_streams();
-  fixture.run_for(Duration{50});
+  REQUIRE(fixture.until([&] { return !fixture.connection.connected; }));
   CHECK(fixture.health_summary() == "a=unhealthy new=pending");
-  CHECK(fixture.wait_for_health("a=unhealthy"));
 }
 
 TEST_CASE("a leader outside the list that wants credentials is polled through its standby") {

@@ -74,13 +74,16 @@ class ClientFixture {
     client = std::make_unique<Client>(
         context.get_executor(), workers, options, registry,
         [this](const MarathonUpdate& update) { apply(update); },
-        [this](const FrameworkId& framework) {
-          queried_frameworks.push_back(framework.str());
-          return known;
-        },
-        [this](const std::vector<TaskId>& tasks) {
-          return tasks.empty() ? FrameworkId{} : framework_in_mesos;
-        });
+        Client::Cluster{.known_results =
+                            [this](const FrameworkId& framework) {
+                              queried_frameworks.push_back(framework.str());
+                              return known;
+                            },
+                        .find_framework =
+                            [this](const std::vector<TaskId>& tasks) {
+                              return tasks.empty() ? FrameworkId{} : framework_in_mesos;
+                            },
+                        .has_task = [this](const TaskKey&) { return mesos_has_tasks; }});
     client->set_active(active);
     group.spawn(client->run());
   }
@@ -133,6 +136,7 @@ class ClientFixture {
   std::map<TaskKey, CheckedTask> results;
   std::map<std::string, MarathonApp> apps;
   FrameworkId framework_in_mesos;
+  bool mesos_has_tasks = true;
   MarathonConnection connection;
   std::size_t snapshots = 0;
   std::size_t updates = 0;

@@ -13,8 +13,9 @@ TEST_SUITE_BEGIN("marathon/io/client");
 
 TEST_CASE("all apps are read once, and then only the app of each event") {
   ClientFixture fixture;
+  fixture.options.pending_interval = Duration{20};
   fixture.server().apps = {{"/a", app_text("a", CheckOutcome::passed)},
-                           {"/b", app_text("b", CheckOutcome::none)}};
+                           {"/b", R"({"id":"/b","portDefinitions":[{"port":10000}]})"}};
   fixture.start();
   REQUIRE(fixture.wait_for_health("a=healthy"));
   CHECK(fixture.snapshots == 1);
@@ -39,8 +40,10 @@ TEST_CASE("all apps are read once, and then only the app of each event") {
 
   fixture.server().apps.erase("/a");
   fixture.server().event("app_terminated_event", "/a");
+  REQUIRE(fixture.until([&] { return !fixture.apps.contains("/a"); }));
+  CHECK(fixture.health_summary() == "a=unhealthy");
+  fixture.mesos_has_tasks = false;
   REQUIRE(fixture.wait_for_health(""));
-  CHECK_FALSE(fixture.apps.contains("/a"));
   const std::string& events = fixture.server().requests.at(1);
   CHECK(events.starts_with("GET /v2/events?"));
   CHECK(events.find("event_type=event_stream_attached") != std::string::npos);
@@ -50,43 +53,49 @@ TEST_CASE("all apps are read once, and then only the app of each event") {
   CHECK(fixture.has_metric("muster_marathon_events_total{type=\"app_terminated_event\"} 1"));
 }
 
-TEST_CASE("a change of an app that Marathon does not check causes one request") {
-  const auto app = [](int version) {
-    return R"({"id":"/a","version":"2018-04-15T14:39:0)" + std::to_string(version) +
-           R"(.000Z","portDefinitions":[{"port":1000)" + std::to_string(version) + "}]}";
-  };
-  const auto event = [](const std::string& type, const std::string& data) {
-    return "event: " + type + "\r\ndata: " + data + "\r\n\r\n";
-  };
-  const auto of_instance = [&](int version) {
-    const std::string when = R"("2018-04-15T14:39:0)" + std::to_string(version) + ".000Z\"";
-    return event("status_update_event", R"({"appId":"/a","version":)" + when + "}") +
-           event("instance_changed_event", R"({"runSpecId":"/a","runSpecVersion":)" + when + "}");
+TEST_CASE("a definition that is announced before it is readable is read again") {
+  const auto app = [](const std::string& version, int port) {
+    return R"({"id":"/a","version":")" + version + R"(","portDefinitions":[{"port":)" +
+           std::to_string(port) + "}]}";
   };
   ClientFixture fixture;
-  fixture.server().apps = {{"/a", app(1)}, {"/b", app_text("b", CheckOutcome::passed)}};
-  fixture.start();
-  REQUIRE(fixture.wait_for_health("b=healthy"));
-  const auto port_is = [&](std::uint64_t port) {
-    return [&fixture, port] {
-      return fixture.apps.at("/a").service_ports == std::vector{*Port::from(port)};
-    };
-  };
-  for (const int version : {2, 3}) {
-    fixture.server().apps["/a"] = app(version);
-    fixture.server().send_to_stream(of_instance(version) + of_instance(version));
-    CHECK(fixture.until(port_is(10'000 + static_cast<std::uint64_t>(version))));
-    fixture.server().send_to_stream(
-        of_instance(version) +
-        event("deployment_success",
-              R"({"plan":{"steps":[{"actions":[{"app":"/a"}]}],"version":"2018-04-15T14:39:0)" +
-                  std::to_string(version) + R"(.000Z"}})"));
+  fixture.server().apps = {{"/a", app("2018-04-15T14:39:00.000Z", 1)}};
+  std::string confirmation;
+  SUBCASE("when Marathon has stored it") {
+    fixture.options.store_delay = std::chrono::hours{1};
+    confirmation = "event: group_change_success\r\ndata: {}\r\n\r\n";
   }
-  // Once a later event has been processed, no earlier request is in flight.
-  fixture.server().apps["/b"] = app_text("b", CheckOutcome::failed);
-  fixture.server().event("health_status_changed_event", "/b");
-  REQUIRE(fixture.wait_for_health("b=unhealthy"));
-  CHECK(fixture.server().request_count("/v2/apps/a?embed=app.tasks&") == 2);
+  SUBCASE("after a delay") {}
+  fixture.start();
+  REQUIRE(fixture.until([&] { return fixture.status().state == "following"; }));
+  fixture.server().override_response =
+      [&](const std::string& target) -> std::optional<std::string> {
+    if (!target.starts_with("/v2/apps/a?")) return std::nullopt;
+    // A rollback moves the version backwards.
+    const std::string old =
+        std::exchange(fixture.server().apps["/a"], app("2018-01-01T00:00:00Z", 2));
+    fixture.server().send_to_stream(std::exchange(confirmation, {}));
+    return http_response("200 OK", R"({"app":)" + old + "}");
+  };
+  fixture.server().send_to_stream(
+      "event: deployment_info\r\ndata: {\"plan\":{\"steps\":[{\"app\":\"/a\"}]}}\r\n\r\n");
+  CHECK(fixture.until(
+      [&] { return fixture.apps.at("/a").service_ports == std::vector{*Port::from(2)}; }));
+  CHECK(fixture.server().request_count("/v2/apps?") == 1);
+}
+
+TEST_CASE("waiting apps are polled without the app list") {
+  ClientFixture fixture;
+  fixture.options.pending_interval = Duration{50};
+  for (int i = 0; i < 300; ++i) {
+    const std::string name = "a" + std::to_string(i);
+    fixture.server().apps["/" + name] =
+        app_text(name, i < 25 ? CheckOutcome::none : CheckOutcome::passed);
+  }
+  fixture.start();
+  REQUIRE(fixture.until([&] { return fixture.server().request_count("/v2/apps/a24?") >= 3; }));
+  CHECK(fixture.server().request_count("/v2/apps?") == 1);
+  CHECK(fixture.server().request_count("/v2/apps/a25?") == 0);
 }
 
 TEST_CASE("an inactive client sends no requests, and each activation starts with a snapshot") {
@@ -112,7 +121,7 @@ TEST_CASE("an inactive client sends no requests, and each activation starts with
   REQUIRE(fixture.until([&] { return fixture.snapshots == 3; }));
 }
 
-TEST_CASE("a new leader without results excludes no task") {
+TEST_CASE("a new leader without results changes no task's health") {
   ClientFixture fixture{2};
   for (const auto& each : fixture.servers) {
     each->apps = {{"/bad", app_text("bad", CheckOutcome::failed)},
@@ -136,7 +145,8 @@ TEST_CASE("a new leader without results excludes no task") {
     return http_response("503 Service Unavailable", "<html><title>Error 503</title></html>");
   };
   fixture.server(leader).close_streams();
-  REQUIRE(fixture.wait_for_health("bad=unhealthy good=healthy"));
+  REQUIRE(fixture.until([&] { return fixture.status(next).state == "following"; }));
+  CHECK(fixture.health_summary() == "bad=unhealthy good=healthy new=pending");
   CHECK(fixture.snapshots == 1);
   CHECK(fixture.client->status().reachable);
   CHECK(fixture.until([&] {
@@ -146,7 +156,7 @@ TEST_CASE("a new leader without results excludes no task") {
   }));
   fixture.server(next).apps["/bad"] = app_text("bad", CheckOutcome::passed, 10, 2);
   fixture.server(next).event("health_status_changed_event", "/bad");
-  CHECK(fixture.wait_for_health("bad=healthy good=healthy"));
+  CHECK(fixture.wait_for_health("bad=healthy good=healthy new=pending"));
 }
 
 TEST_CASE("heartbeats keep a stream open") {

@@ -114,8 +114,8 @@ TEST_CASE("Marathon's checks are distinguished from Mesos's checks") {
   for (const Row& row : rows) {
     CAPTURE(row.checks);
     const App read = app(R"("healthChecks":)" + std::string{row.checks});
-    CHECK(read.checks == row.count);
-    CHECK(read.checked == row.checked);
+    CHECK(read.checks.health_checks == row.count);
+    CHECK(read.checks.run_by_marathon == row.checked);
   }
 }
 
@@ -132,6 +132,15 @@ TEST_CASE("a missing result is recognized in every version's format") {
     CAPTURE(none);
     CHECK(results(none).empty());
   }
+}
+
+TEST_CASE("a failure in the grace period is counted, although it has no times") {
+  const auto grace_failures = [](const std::string& list) {
+    return app(R"("tasks":[{"id":"t","healthCheckResults":)" + list + "}]").tasks[0].grace_failures;
+  };
+  CHECK(grace_failures(R"([{"alive":false,"consecutiveFailures":0}])") == 1);
+  CHECK(grace_failures(R"([{"alive":false,"lastFailure":null,"lastSuccess":null}])") == 1);
+  CHECK(grace_failures(R"([{"alive":false,"lastFailure":"2019-01-01T00:00:04Z"},{},null])") == 0);
 }
 
 TEST_CASE("the newest result of a check is a success or a failure") {
@@ -175,7 +184,7 @@ TEST_CASE("an invalid entry is reported and does not affect the others") {
   CHECK(ids.ends_with(" /last "));
   const App& good = read->list.front();
   CHECK(good.definition.labels == std::map<std::string, std::string>{{"a", "1"}});
-  CHECK(good.checked);
+  CHECK(good.checks.run_by_marathon);
   REQUIRE(good.tasks.size() == 1);
   CHECK(good.tasks.front().id.str() == "t");
   CHECK(read->problems.kept().size() == 12);

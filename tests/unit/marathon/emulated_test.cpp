@@ -50,6 +50,7 @@ class Watcher {
         for (const std::string& id : hint.apps) read(id);
       }
     }
+    take(tracker_.forget_ended_tasks([](const TaskKey&) { return false; }));
   }
   std::string health_of(const std::string& task) const {
     const auto found = health_.find(task);
@@ -153,7 +154,7 @@ class Simulation {
       if (!instance.passed || instance.failed_at != 0) instance.passed_at = now_;
       instance.passed = true;
       instance.failed_at = 0;
-    } else if (instance.failed_at == 0 && (instance.passed || now_ - instance.began >= 10)) {
+    } else if (instance.failed_at == 0) {
       instance.failed_at = now_;
     }
   }
@@ -174,9 +175,8 @@ class Simulation {
       const bool out = is_excluded(instance.health);
       const bool good = instance.passed && instance.failed_at == 0;
       const int since = good ? instance.passed_at : std::max(instance.failed_at, instance.began);
-      const bool must_be_in = good && (!was_out || (settled && now_ - since > kSettled));
-      const bool must_be_out =
-          !good && (before == "unhealthy" || (settled && now_ - since > kSettled));
+      const bool must_be_in = good && (before == "healthy" || (settled && now_ - since > kSettled));
+      const bool must_be_out = !good && (was_out || (settled && now_ - since > kSettled));
       if (must_be_in && out) FAIL_CHECK(task << " is out at " << now_);
       if (must_be_out && !out) FAIL_CHECK(task << " is in at " << now_);
     }
@@ -202,7 +202,7 @@ TEST_CASE("an instance of the emulated Marathon waits, serves, fails, and outliv
   driver.add(kChecked);
   const std::string old = driver.run("/shop/web").task_id;
   Watcher watcher{driver};
-  CHECK(watcher.health_of(old) == "nothing");  // it may have served for days
+  CHECK(watcher.health_of(old) == "pending");
 
   driver.advance(1);
   const dev::CheckJob job{.task = driver.run("/shop/web")};
@@ -212,7 +212,7 @@ TEST_CASE("an instance of the emulated Marathon waits, serves, fails, and outliv
   driver.advance(5);
   driver.marathon.record_result(job, "503 Service Unavailable", driver.now);  // in the grace period
   watcher.process_events();
-  CHECK(watcher.health_of(task) == "pending");
+  CHECK(watcher.health_of(task) == "unhealthy");
   driver.advance(1);
   driver.marathon.record_result(job, std::nullopt, driver.now);
   watcher.process_events();
@@ -225,7 +225,7 @@ TEST_CASE("an instance of the emulated Marathon waits, serves, fails, and outliv
   driver.marathon.elect(driver.now);
   watcher.refresh_all(true);
   CHECK(watcher.health_of(task) == "unhealthy");
-  CHECK(watcher.health_of(old) == "nothing");
+  CHECK(watcher.health_of(old) == "pending");
   driver.advance(5);
   driver.marathon.record_result(job, std::nullopt, driver.now);
   watcher.process_events();

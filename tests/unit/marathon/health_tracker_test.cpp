@@ -24,13 +24,12 @@ CheckResult failed(std::int64_t at, std::string cause = "refused", std::int64_t 
   return {success * 1000, success * 1000, at * 1000, true, std::move(cause)};
 }
 AppTask task(const std::string& id, std::int64_t staged, std::vector<CheckResult> results = {}) {
-  return {TaskId{id}, staged * 1000, 0, true, std::move(results)};
+  return {TaskId{id}, staged * 1000, Version{}, true, std::move(results)};
 }
 App app(const std::string& id, std::vector<AppTask> tasks) {
   App out;
   out.definition.id = id;
-  out.checks = 1;
-  out.checked = true;
+  out.checks = {1, true, {}};
   out.tasks = std::move(tasks);
   return out;
 }
@@ -49,48 +48,44 @@ std::string shown(const MarathonUpdate& update) {
   return out;
 }
 
-/// Returns true if the update has nothing but task lists.
-bool has_no_results(MarathonUpdate update) {
-  update.task_lists.clear();
-  update.task_lists_reset = false;
-  return is_empty(update);
+AppTask of_version(AppTask task, std::int64_t version) {
+  task.version = Version{version};
+  return task;
+}
+AppTask failing_in_grace(AppTask task) {
+  task.grace_failures = 1;
+  return task;
+}
+const CheckSet kHttp{1, true, {}};
+const CheckSet kMesosHttp{1, false, {}};
+/// Returns the app "/a" with a new definition.
+App release(std::int64_t version, const CheckSet& checks, std::vector<AppTask> tasks) {
+  App out = app("/a", std::move(tasks));
+  out.version = out.config_version = Version{version};
+  out.checks = checks;
+  return out;
+}
+bool has_ended(const TaskKey& /*task*/) {
+  return false;
 }
 
 }  // namespace
 
 TEST_SUITE_BEGIN("marathon/core/health_tracker");
 
-TEST_CASE("the first response reports check results and excludes no task without a result") {
+TEST_CASE("the first response is a snapshot of the results of Marathon's own checks") {
   HealthTracker tracker{kMarathon, {}};
-  App unchecked = app("/plain", {task("p", 1, {failed(2)})});
-  unchecked.checked = false;
-  CHECK(shown(tracker.apply_all({app("/a", {task("good", 1, {passed(5)}),
-                                            task("bad", 1, {failed(7)}), task("none", 1)}),
-                                 unchecked},
-                                true)) == "all: good=healthy@5 bad=unhealthy@7refused /a /plain");
-  CHECK(tracker.checked() == 2);
+  App plain = app("/plain", {task("p", 1, {failed(2)})});
+  plain.checks = kMesosHttp;
+  const App checked =
+      app("/a", {task("good", 1, {passed(5)}), task("bad", 1, {failed(7)}), task("none", 1)});
+  CHECK(shown(tracker.apply_all({checked, plain}, true)) ==
+        "all: bad=unhealthy@7refused good=healthy@5 none=pending@1 /a /plain");
+  CHECK(tracker.checked() == 3);
   CHECK(tracker.apps() == 2);
-  CHECK(has_no_results(tracker.apply(
+  CHECK(tracker.pending() == std::set<std::string>{"/a"});
+  CHECK(is_empty(tracker.apply(
       app("/a", {task("good", 1, {passed(5, 9)}), task("bad", 1, {failed(9)}), task("none", 1)}))));
-}
-
-TEST_CASE("a task that starts while Marathon is monitored is pending until its first result") {
-  HealthTracker tracker{kMarathon, {}};
-  tracker.apply_all({app("/a", {task("old", 10)})}, true);
-  CHECK(shown(tracker.apply(app("/a", {task("old", 10), task("new", 20)}))) == " new=pending@20");
-  CHECK(has_no_results(tracker.apply_all({app("/a", {task("old", 10), task("new", 20)})}, false)));
-  CHECK(shown(tracker.apply(app("/a", {task("old", 10), task("new", 20, {passed(25)})}))) ==
-        " new=healthy@25");
-  CHECK(shown(tracker.apply(app("/a", {task("old", 10)}))) == " -new");
-  CHECK(tracker.checked() == 0);
-}
-
-TEST_CASE("a task that was there but not running yet at the first reading is pending as well") {
-  HealthTracker tracker{kMarathon, {}};
-  AppTask staging = task("t", 10);
-  staging.started = false;
-  CHECK(shown(tracker.apply_all({app("/a", {staging})}, true)) == "all: t=pending@10 /a");
-  CHECK(has_no_results(tracker.apply(app("/a", {task("t", 10)}))));
 }
 
 TEST_CASE("a failure excludes a task, and only a new result restores it") {
@@ -98,47 +93,40 @@ TEST_CASE("a failure excludes a task, and only a new result restores it") {
   tracker.apply_all({app("/a", {task("t", 1, {passed(5)})})}, true);
   CHECK(shown(tracker.apply(app("/a", {task("t", 1, {failed(9, "500", 8)})}))) ==
         " t=unhealthy@9500");
-  CHECK(has_no_results(tracker.apply(app("/a", {task("t", 1, {failed(19, "500", 8)})}))));
-  CHECK(has_no_results(tracker.apply(app("/a", {task("t", 1)}))));  // as after a change of leader
+  CHECK(is_empty(tracker.apply(app("/a", {task("t", 1, {failed(19, "500", 8)})}))));
+  // A new leader has no result, and then reports the failure without times.
+  CHECK(is_empty(tracker.apply(app("/a", {task("t", 1)}))));
+  CHECK(is_empty(tracker.apply(app("/a", {failing_in_grace(task("t", 1))}))));
+  CHECK(is_empty(tracker.apply(app("/a", {task("t", 1)}))));
   CHECK(shown(tracker.apply(app("/a", {task("t", 1, {passed(30, 31, 29)})}))) == " t=healthy@31");
 }
 
-TEST_CASE("a new leader without results leaves healthy, failing and pending tasks as they are") {
-  const std::vector<App> before{
-      app("/a", {task("good", 1, {passed(5)}), task("bad", 1, {failed(7)}), task("new", 20)})};
-  const std::vector<App> lost{
-      app("/a", {task("good", 1), task("bad", 1), task("new", 20), task("unseen", 30)})};
+TEST_CASE("a failure in the grace period excludes a task, also one that has passed before") {
+  const std::string failing = " t=unhealthy@1" + std::string{kGracePeriodCause};
   HealthTracker tracker{kMarathon, {}};
-  tracker.apply_all({app("/a", {task("good", 1, {passed(5)}), task("bad", 1, {failed(7)})})}, true);
-  REQUIRE(shown(tracker.apply(before.front())) == " new=pending@20");
-  SUBCASE("after an interruption") {
-    CHECK(shown(tracker.apply_all(lost, true)).empty());
-    CHECK(has_no_results(tracker.apply_all(lost, false)));
-    // Only tasks that start after the interruption are pending.
-    CHECK(shown(tracker.apply(app("/a", {task("good", 1), task("bad", 1), task("new", 20),
-                                         task("unseen", 30), task("next", 40)}))) ==
-          " next=pending@40");
+  tracker.apply_all({app("/a", {task("t", 1, {passed(5)})})}, true);
+  CHECK(shown(tracker.apply(app("/a", {failing_in_grace(task("t", 1))}))) == failing);
+  SUBCASE("it waits for the first check of the next leader") {
+    CHECK(shown(tracker.apply_all({app("/a", {task("t", 1)})}, true)) == " t=pending@1");
   }
-  SUBCASE("without an interruption, as when polling") {
-    CHECK(shown(tracker.apply_all(lost, false)).empty());
-    CHECK(shown(tracker.apply(app("/a", {task("good", 1), task("bad", 1),
-                                         task("new", 20, {passed(50)})}))) == " new=healthy@50");
+  SUBCASE("an earlier version of an app with a volume leaves such a result behind") {
+    CHECK(shown(tracker.apply(app("/a", {failing_in_grace(task("t", 1, {passed(9)}))}))) ==
+          " t=healthy@9");
   }
-  SUBCASE("a pending task is admitted if no other task serves") {
-    CHECK(shown(tracker.apply_all({app("/a", {task("bad", 1), task("new", 20)})}, true)) ==
-          " -new -good");
+}
+
+TEST_CASE("a new leader without results leaves healthy, failing and pending tasks as they are") {
+  HealthTracker tracker{kMarathon, {}};
+  tracker.apply_all(
+      {app("/a", {task("good", 1, {passed(5)}), task("bad", 1, {failed(7)}), task("new", 20)})},
+      true);
+  const App lost = app("/a", {task("good", 1), task("bad", 1), task("new", 20), task("later", 30)});
+  SUBCASE("in its first response") {
+    CHECK(shown(tracker.apply_all({lost}, true)) == " later=pending@30");
   }
-  SUBCASE("with the same leader, tasks that started during the gap are pending") {
-    std::vector<App> same = before;
-    same.front().tasks.push_back(task("unseen", 30));
-    CHECK(shown(tracker.apply_all(same, true)) == " unseen=pending@30");
-  }
-  SUBCASE("a leader without results cannot be identified and may have changed") {
-    HealthTracker young{kMarathon, {}};
-    young.apply_all({}, true);
-    CHECK(shown(young.apply(app("/a", {task("new", 20)}))) == " new=pending@20 /a");
-    CHECK(has_no_results(young.apply_all({app("/a", {task("new", 20)})}, false)));
-    CHECK(shown(young.apply_all({app("/a", {task("new", 20)})}, true)) == " -new");
+  SUBCASE("even if a response lacks the app") {
+    CHECK(shown(tracker.apply_all({}, true)) == " -/a");
+    CHECK(shown(tracker.apply_all({lost}, false)) == " later=pending@30 /a");
   }
 }
 
@@ -146,89 +134,87 @@ TEST_CASE("the tracker resumes from another node's results") {
   const auto known = [](const char* id, Health health, std::int64_t since) {
     return CheckedTask{{kMarathon, TaskId{id}}, health, since, ""};
   };
-  const std::vector<CheckedTask> before{
-      known("bad", Health::unhealthy, 3),
-      known("good", Health::healthy, 5),
-      known("new", Health::pending, 20),
-      known("over", Health::unhealthy, 3),
-      {{FrameworkId{"G"}, TaskId{"none"}}, Health::unhealthy, 3, ""}};
-  HealthTracker tracker{kMarathon, before};
-  SUBCASE("pending tasks are admitted after a leader change") {
-    CHECK(shown(tracker.apply_all(
-              {app("/a", {task("bad", 1), task("good", 1), task("new", 20), task("none", 1)})},
-              true)) == "all: bad=unhealthy@3 good=healthy@5 /a");
-  }
-  SUBCASE("the leader is unchanged") {
-    CHECK(shown(tracker.apply_all(
-              {app("/a", {task("bad", 1, {failed(30)}), task("good", 1, {passed(5, 31)}),
-                          task("new", 20), task("none", 1)})},
-              true)) == "all: bad=unhealthy@3refused good=healthy@5 new=pending@20 /a");
-  }
+  HealthTracker tracker{kMarathon,
+                        {known("bad", Health::unhealthy, 3),
+                         known("deleted", Health::unhealthy, 4),
+                         known("good", Health::healthy, 5),
+                         known("new", Health::pending, 20),
+                         {{FrameworkId{"G"}, TaskId{"other"}}, Health::unhealthy, 3, ""}}};
+  CHECK(shown(tracker.apply_all({app("/a", {task("bad", 1), task("good", 1), task("new", 20)})},
+                                true)) ==
+        "all: bad=unhealthy@3 good=healthy@5 new=pending@20 deleted=unhealthy@4 /a");
+  CHECK(shown(tracker.forget_ended_tasks(has_ended)) == " -deleted");
+  CHECK(tracker.checked() == 3);
 }
 
-TEST_CASE("all of a task's checks must pass") {
+TEST_CASE("all checks of the task's own version must pass") {
   HealthTracker tracker{kMarathon, {}};
-  const auto two = [](std::vector<CheckResult> results, std::int64_t version = 0) {
-    App out = app("/a", {task("t", 10, std::move(results))});
-    out.checks = 2;
-    out.config_version = 1000;
-    out.tasks.front().version = 1000 + version;
-    return out;
+  const auto with = [](std::vector<CheckResult> results, std::int64_t version = 1) {
+    const AppTask only = of_version(task("t", 10, std::move(results)), 1);
+    return release(version, {version == 1 ? 2U : 3U, true, {}}, {only});
   };
   tracker.apply_all({}, true);
-  CHECK(shown(tracker.apply(two({}))) == " t=pending@10 /a");
-  CHECK(has_no_results(tracker.apply(two({passed(11)}))));
-  CHECK(shown(tracker.apply(two({passed(11), passed(12)}))) == " t=healthy@12");
-  CHECK(shown(tracker.apply(two({passed(11), failed(13)}))) == " t=unhealthy@13refused");
-  CHECK(has_no_results(tracker.apply(two({passed(20)}))));  // the other check has no result
-  // An older version had one check, and is checked by that one.
-  CHECK(shown(tracker.apply(two({passed(20)}, -1))) == " t=healthy@20");
+  CHECK(shown(tracker.apply(with({}))) == " t=pending@10 /a");
+  CHECK(is_empty(tracker.apply(with({passed(11)}))));
+  CHECK(shown(tracker.apply(with({passed(11), passed(12)}))) == " t=healthy@12");
+  CHECK(shown(tracker.apply(with({passed(11), failed(13)}))) == " t=unhealthy@13refused");
+  CHECK(is_empty(tracker.apply(with({passed(20)}))));  // the other check has no result
+  CHECK(shown(tracker.apply(with({passed(20), passed(21)}, 2))) == " t=healthy@21");
 }
 
-TEST_CASE("an app that gets a check keeps the instances it has") {
-  HealthTracker tracker{kMarathon, {}};
-  tracker.apply_all({}, true);
-  App plain = app("/a", {task("t", 10)});
-  plain.checked = false;
-  CHECK(shown(tracker.apply(plain)) == " /a");
-  CHECK(shown(tracker.apply(app("/a", {task("t", 10)}))).empty());
-  // And those that started before the version that has the check.
-  App newer = app("/b", {task("u", 20)});
-  newer.config_version = 30'000;
-  newer.tasks.front().version = 15'000;
-  CHECK(shown(tracker.apply(newer)) == " /b");
+TEST_CASE("a task keeps the checks of its version, whichever way versions move") {
+  for (const std::int64_t next : {1, 9}) {  // a rollback, and an upgrade
+    CAPTURE(next);
+    const auto old_task = [](std::vector<CheckResult> results, const char* id = "old") {
+      return of_version(task(id, 1, std::move(results)), 5);
+    };
+    {  // The app switches to Mesos checks.
+      HealthTracker tracker{kMarathon, {}};
+      tracker.apply_all({release(5, kHttp, {old_task({failed(7)})})}, true);
+      const AppTask fresh = of_version(task("new", 8), next);
+      CHECK(shown(tracker.apply(release(next, kMesosHttp, {old_task({failed(9)}), fresh}))) ==
+            " new=unchecked@0");
+      CHECK(shown(tracker.apply(release(next, kMesosHttp, {old_task({}, "relaunched"), fresh}))) ==
+            " relaunched=pending@1");
+    }
+    {  // The app gains a check.
+      HealthTracker tracker{kMarathon, {}};
+      tracker.apply_all({release(5, {}, {old_task({})})}, true);
+      CHECK(shown(tracker.apply(
+                release(next, kHttp, {old_task({}), of_version(task("new", 8), next)}))) ==
+            " old=unchecked@0 new=pending@8");
+    }
+  }
 }
 
-TEST_CASE("instances that are missing from one response keep receiving traffic") {
+TEST_CASE("tasks of a version that the tracker has never seen") {
+  const auto unknown = [](const char* id, std::vector<CheckResult> results = {}) {
+    return of_version(task(id, 1, std::move(results)), 3);
+  };
   HealthTracker tracker{kMarathon, {}};
-  const std::vector<App> all{app("/a", {task("t", 10), task("u", 11, {passed(12)})})};
-  tracker.apply_all(all, true);
-  CHECK(shown(tracker.apply_all({}, false)) == " -u -/a");
-  CHECK(shown(tracker.apply_all(all, false)) == " u=healthy@12 /a");
+  SUBCASE("keep serving if they ran before the first response, and otherwise wait") {
+    CHECK(shown(tracker.apply_all({release(5, kHttp, {unknown("old")})}, true)) ==
+          "all: old=unchecked@0 /a");
+    CHECK(shown(tracker.apply(release(5, kHttp, {unknown("old"), unknown("relaunched")}))) ==
+          " relaunched=pending@1");
+  }
+  SUBCASE("are excluded by a failure, even if the current version has only Mesos checks") {
+    const App mixed =
+        release(5, kMesosHttp, {unknown("bad", {failed(7)}), unknown("good", {passed(7)})});
+    CHECK(shown(tracker.apply_all({mixed}, true)) == "all: bad=unhealthy@7refused /a");
+    CHECK(shown(tracker.apply(release(5, kMesosHttp, {unknown("bad", {passed(9)})}))) ==
+          " bad=healthy@9");
+  }
 }
 
-TEST_CASE("removing an app removes its results") {
+TEST_CASE("the task of a deleted app keeps its result until Mesos ends it") {
   HealthTracker tracker{kMarathon, {}};
-  tracker.apply_all({app("/a", {task("t", 1, {failed(7)}), task("none", 1)})}, true);
-  CHECK(has_no_results(tracker.remove("/b")));
-  CHECK(shown(tracker.remove("/a")) == " -t -/a");
+  tracker.apply_all({app("/a", {task("t", 1, {failed(7)})})}, true);
+  CHECK(is_empty(tracker.remove("/b")));
+  CHECK(shown(tracker.remove("/a")) == " -/a");
+  CHECK(is_empty(tracker.forget_ended_tasks([](const TaskKey&) { return true; })));
+  CHECK(shown(tracker.forget_ended_tasks(has_ended)) == " -t");
   CHECK(tracker.checked() == 0);
-}
-
-TEST_CASE("pending tasks are admitted permanently while Marathon is unreachable") {
-  HealthTracker tracker{kMarathon, {}};
-  const App all = app("/a", {task("good", 1, {passed(5)}), task("bad", 1, {failed(7)})});
-  tracker.apply_all({all}, true);
-  CHECK(tracker.pending().empty());
-  App with_new = all;
-  with_new.tasks.push_back(task("new", 20));
-  tracker.apply(with_new);
-  CHECK(tracker.pending() == std::set<std::string>{"/a"});
-  CHECK(shown(tracker.release_pending()) == " -new");
-  CHECK(tracker.pending().empty());
-  CHECK(tracker.checked() == 2);
-  CHECK(has_no_results(tracker.release_pending()));
-  CHECK(has_no_results(tracker.apply_all({with_new}, true)));
 }
 
 TEST_CASE("a changed app definition is published") {
@@ -236,15 +222,13 @@ TEST_CASE("a changed app definition is published") {
   App one = app("/a", {});
   one.definition.labels = {{"HAPROXY_GROUP", "external"}};
   tracker.apply_all({one}, true);
-  CHECK(has_no_results(tracker.apply(one)));
+  CHECK(is_empty(tracker.apply(one)));
   one.definition.service_ports = {*Port::from(10'000)};
   const MarathonUpdate update = tracker.apply(one);
   CHECK(update.apps == std::vector{one.definition});
 }
 
-// For any sequence of responses, the consumer ends up with the state of the last one. Only a
-// failure excludes a task that received traffic without a result.
-TEST_CASE("updates add up to the last response, and only failures exclude serving tasks") {
+TEST_CASE("for any responses, a task's published health changes only with a result for it") {
   muster::testing::for_each_seed(200, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     Rng rng{seed};
@@ -253,43 +237,37 @@ TEST_CASE("updates add up to the last response, and only failures exclude servin
     std::int64_t now = 100;
     const auto random_app = [&rng, &now](std::uint64_t name) {
       std::vector<AppTask> tasks;
-      for (std::uint64_t i = 0; i < 8; ++i) {
+      for (std::int64_t i = 0; i < 8; ++i) {
         if (rng.below(2) == 0) continue;
         std::vector<CheckResult> results;
-        if (rng.below(3) == 0) results.push_back(passed(now));
-        if (rng.below(4) == 0) results.push_back(failed(now));
-        tasks.push_back(task(std::to_string(name) + std::to_string(i),
-                             static_cast<std::int64_t>(i * 25), std::move(results)));
-        tasks.back().started = rng.below(5) > 0;
+        if (rng.below(2) == 0) results.push_back(rng.below(2) == 0 ? passed(now) : failed(now));
+        tasks.push_back(
+            of_version(task(std::to_string(name) + std::to_string(i), 1, results), i % 4));
       }
-      App out = app("/" + std::to_string(name), std::move(tasks));
-      out.checked = rng.below(5) > 0;
+      const auto version = static_cast<std::int64_t>(rng.below(4));
+      App out = release(version, version == 0 ? kMesosHttp : kHttp, std::move(tasks));
+      out.definition.id = "/" + std::to_string(name);
       return out;
     };
     const auto consume = [&published](const MarathonUpdate& update, const std::vector<App>& apps) {
-      if (update.snapshot) published.clear();
-      for (const CheckedTask& each : update.tasks) {
-        const auto before = published.find(each.key.task);
-        const bool served = before != published.end() && before->second == Health::healthy;
-        CHECK_FALSE((served && each.health == Health::pending));
-        published.insert_or_assign(each.key.task, each.health);
-      }
+      std::map<TaskId, Health> expected = published;
+      for (const CheckedTask& each : update.tasks) published[each.key.task] = each.health;
       for (const TaskKey& key : update.tasks_gone) CHECK(published.erase(key.task) == 1);
+      std::erase_if(expected, [](const auto& task) { return task.second == Health::unchecked; });
       for (const App& app : apps) {
         for (const AppTask& task : app.tasks) {
-          const auto entry = published.find(task.id);
-          const bool fails = !task.results.empty() && task.results.back().failing;
-          if (app.checked && fails) CHECK(entry->second == Health::unhealthy);
-          if (!app.checked) CHECK(entry == published.end());
+          if (task.results.empty()) continue;
+          const bool fails = task.results.front().failing;
+          if (!expected.contains(task.id) && (!fails || task.version == Version{0})) continue;
+          expected[task.id] = fails ? Health::unhealthy : Health::healthy;
         }
       }
+      for (const auto& [id, health] : expected) CHECK(published[id] == health);
     };
     for (int step = 0; step < 40; ++step, ++now) {
       const std::uint64_t name = rng.below(3);
       if (step == 0 || rng.below(4) == 0) {
-        std::vector<App> all;
-        all.reserve(3);
-        for (std::uint64_t i = 0; i < 3; ++i) all.push_back(random_app(i));
+        const std::vector<App> all{random_app(0), random_app(1), random_app(2)};
         consume(tracker.apply_all(all, rng.below(2) == 0), all);
       } else if (rng.below(6) == 0) {
         consume(tracker.remove("/" + std::to_string(name)), {});
@@ -297,33 +275,8 @@ TEST_CASE("updates add up to the last response, and only failures exclude servin
         const App one = random_app(name);
         consume(tracker.apply(one), {one});
       }
-      CHECK(published.size() == tracker.checked());
     }
   });
-}
-
-TEST_CASE("task lists are published when they change, but not while a leader is new") {
-  using Lists = std::vector<MarathonTaskList>;
-  const App one = app("/a", {task("t1", 1)});
-  const TimePoint start{};
-  HealthTracker tracker{kMarathon, {}};
-  CHECK(tracker.apply_all({one, app("/b", {})}, true, start).task_lists.empty());
-  CHECK(tracker.apply(one, start).task_lists == Lists{{"/a", {TaskId{"t1"}}}});
-  CHECK(tracker.apply(one, start).task_lists.empty());
-  CHECK(tracker.remove("/b").task_lists == Lists{{"/b", {}}});
-
-  // A new leader responds before it has loaded its apps.
-  const MarathonUpdate first = tracker.apply_all({}, true, start);
-  CHECK(first.task_lists_reset);
-  CHECK(first.task_lists.empty());
-  const TimePoint end = start + HealthTracker::kLeaderWarmup;
-  CHECK(tracker.apply_all({}, false, end - Duration{1}).task_lists.empty());
-  SUBCASE("the app returns") {
-    CHECK(tracker.apply_all({one}, false, end).task_lists == Lists{{"/a", {TaskId{"t1"}}}});
-  }
-  SUBCASE("the app was deleted") {
-    CHECK(tracker.apply_all({}, false, end).task_lists == Lists{{"/a", {}}});
-  }
 }
 
 TEST_SUITE_END();

@@ -1,7 +1,9 @@
 // A task's state before its first health check and during readiness checks, from Marathon's JSON.
 
+#include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include <doctest/doctest.h>
 
@@ -16,6 +18,7 @@ namespace {
 constexpr const char* kReadiness = R"("readinessChecks":[{"timeoutSeconds":10}],)";
 constexpr const char* kHealth = R"("healthChecks":[{"protocol":"HTTP"}],)";
 constexpr const char* kDeploying = R"("deployments":[{"id":"d"}],)";
+constexpr const char* kNextDeployment = R"("deployments":[{"id":"e"}],)";
 constexpr const char* kRunning = R"("state":"TASK_RUNNING")";
 
 std::string at(int second) {
@@ -28,34 +31,43 @@ std::string ready(const std::string& value) {
   return R"("readinessCheckResults":[{"taskId":"new","ready":)" + value + "}],";
 }
 
+using Outcome = DeploymentOutcomes::Outcome;
+
 /// Follows one app with a task "new" and, optionally, a task of the previous version.
 struct Deployment {
-  Deployment() { tracker.apply_all({}, true); }
+  Deployment() { tracker->apply_all({}, true); }
 
   /// Applies a response and returns the health of the task "new".
   Health read(const std::string& members, const std::string& task = kRunning) {
-    auto apps = parse_app(R"({"app":{"id":"/a",)" + members +
-                          R"("versionInfo":{"lastConfigChangeAt":)" + at(20) + R"(},"tasks":[)" +
-                          (has_old_task ? R"({"id":"old","state":"TASK_RUNNING"},)" : "") +
-                          R"({"id":"new","version":)" + at(20) + R"(,"stagedAt":)" + at(staged) +
-                          ',' + task + "}]}}");
+    const std::string old_task = R"({"id":"old","state":"TASK_RUNNING","version":)" + at(15) + "},";
+    auto apps =
+        parse_app(R"({"app":{"id":"/a",)" + members + R"("version":)" + at(version) +
+                  R"(,"versionInfo":{"lastConfigChangeAt":)" + at(config_version) +
+                  R"(},"tasks":[)" + (has_old_task ? old_task : "") + R"({"id":"new","version":)" +
+                  at(20) + R"(,"stagedAt":)" + at(staged) + ',' + task + "}]}}");
     REQUIRE(apps.has_value());
     REQUIRE(apps->problems.empty());
     const MarathonUpdate update = std::exchange(leader_changed, false)
-                                      ? tracker.apply_all(apps->list, true, now)
-                                      : tracker.apply(apps->list.front(), now);
-    for (const CheckedTask& result : update.tasks) {
-      REQUIRE(result.key.task.str() == "new");
-      health = result.health;
+                                      ? tracker->apply_all(apps->list, true, now)
+                                      : tracker->apply(apps->list.front(), now);
+    for (const CheckedTask& each : update.tasks) {
+      if (each.key.task.str() == "new") result = each;
     }
-    if (!update.tasks_gone.empty()) health = Health::unchecked;
-    return health;
+    if (!update.tasks_gone.empty()) result.health = Health::unchecked;
+    return result.health;
+  }
+  /// Another node continues from the published result.
+  void change_watcher() {
+    tracker.emplace(FrameworkId{"F"}, std::vector{result});
+    leader_changed = true;
   }
 
-  HealthTracker tracker{FrameworkId{"F"}, {}};
-  Health health = Health::unchecked;
+  std::optional<HealthTracker> tracker{std::in_place, FrameworkId{"F"}, std::vector<CheckedTask>{}};
+  CheckedTask result;
   TimePoint now{};
   int staged = 30;
+  int version = 20;
+  int config_version = 20;
   bool has_old_task = true;
   bool leader_changed = false;  // before the next response
 };
@@ -81,62 +93,92 @@ TEST_CASE("a healthy task waits for its readiness check") {
   CHECK(app.read(checks + kDeploying + ready("false"), healthy) == Health::pending);
   app.now += std::chrono::hours{1};
   CHECK(app.read(checks + kDeploying + ready("false"), healthy) == Health::pending);
-  CHECK(app.tracker.awaiting_readiness().contains("/a"));
+  CHECK(app.tracker->awaiting_readiness().contains("/a"));
   SUBCASE("until it passes, even if a new leader repeats it") {
     CHECK(app.read(checks + kDeploying + ready("true"), healthy) == Health::healthy);
     app.read(checks + kDeploying + ready("false"), healthy);
   }
-  SUBCASE("until the deployment is over") {
-    app.read(checks + R"("deployments":[],)" + ready("false"), healthy);
+  SUBCASE("until the deployment has succeeded, even if the next one has begun") {
+    app.tracker->end_deployment("d", Outcome::succeeded);
+    app.version = app.config_version = 25;
+    app.read(checks + kNextDeployment, healthy);
   }
-  SUBCASE("until the deployment step is over") {
+  SUBCASE("until the deployment has replaced the old tasks, if its event is lost") {
+    app.has_old_task = false;
+    app.read(checks, healthy);
+  }
+  SUBCASE("until its step of the deployment is over") {
     app.has_old_task = false;
     app.read(checks + kDeploying, healthy);
+    app.tracker->end_deployment("d", Outcome::canceled);  // in a later step, for another app
+    app.read(checks, healthy);
   }
-  SUBCASE("until Marathon has been unreachable for long") {
-    app.health = app.tracker.release_pending().tasks.at(0).health;
-  }
-  CHECK(app.health == Health::healthy);
-  CHECK(app.tracker.awaiting_readiness().empty());
+  CHECK(app.result.health == Health::healthy);
+  CHECK(app.tracker->awaiting_readiness().empty());
 }
 
-TEST_CASE("a missing readiness result delays a new task only briefly") {
+TEST_CASE("an unready task stays so when its upgrade is canceled, with or without the event") {
+  for (const bool has_event : {true, false}) {
+    for (const bool changes_watcher : {true, false}) {
+      for (const int next_version : {10, 20, 25}) {  // rolled back, stopped, or overridden
+        CAPTURE(has_event);
+        CAPTURE(changes_watcher);
+        CAPTURE(next_version);
+        Deployment app;
+        REQUIRE(app.read(std::string{kReadiness} + kDeploying + ready("false")) == Health::pending);
+        if (changes_watcher) app.change_watcher();
+        if (has_event) app.tracker->end_deployment("d", Outcome::canceled);
+        if (next_version != 20) {
+          app.version = app.config_version = next_version;
+          app.has_old_task = false;
+          CHECK(app.read(kNextDeployment) == Health::pending);
+          app.tracker->end_deployment("e", Outcome::succeeded);
+        }
+        app.now += std::chrono::hours{1};
+        CHECK(app.read(kReadiness) == Health::pending);
+        CHECK(app.tracker->awaiting_readiness().empty());
+      }
+    }
+  }
+}
+
+TEST_CASE("an unready task stays so when its scaling is stopped, which only the event shows") {
   Deployment app;
+  app.config_version = 15;
   const std::string deploying = std::string{kReadiness} + kDeploying;
-  CHECK(app.read(deploying) == Health::pending);
-  SUBCASE("the check must have completed") {
-    app.now += std::chrono::seconds{10} + Readiness::kResultMargin;
+  SUBCASE("after a failed check") {
+    app.read(deploying + ready("false"));
   }
-  SUBCASE("Marathon has killed the old tasks") {
-    app.has_old_task = false;
+  SUBCASE("before the task runs") {
+    app.read(deploying, R"("state":"TASK_STAGING")");
   }
-  CHECK(app.read(deploying) == Health::unchecked);
+  SUBCASE("and the response overtakes the event") {
+    app.read(deploying + ready("false"));
+    app.read(kReadiness);
+  }
+  app.tracker->end_deployment("d", Outcome::canceled);
+  CHECK(app.read(kReadiness) == Health::pending);
+  CHECK(app.result.cause == kCanceledCause);
+  app.change_watcher();
+  CHECK(app.read(kReadiness) == Health::pending);
 }
 
 TEST_CASE("a task that is not ready waits for a new leader to repeat the check") {
   Deployment app;
+  app.config_version = 15;
   const std::string deploying = std::string{kReadiness} + kDeploying;
   CHECK(app.read(deploying + ready("false")) == Health::pending);
   app.now += std::chrono::minutes{5};
   app.leader_changed = true;
   CHECK(app.read(deploying) == Health::pending);
+  CHECK(app.read(deploying) == Health::pending);
   SUBCASE("the check passes") {
     CHECK(app.read(deploying + ready("true")) == Health::unchecked);
   }
-  SUBCASE("the result never arrives") {
+  SUBCASE("no result arrives, because the step is over") {
     app.now += std::chrono::seconds{10} + Readiness::kResultMargin;
     CHECK(app.read(deploying) == Health::unchecked);
   }
-}
-
-TEST_CASE("a failed readiness result that disappears does not admit a task while old tasks run") {
-  Deployment app;
-  const std::string deploying = std::string{kReadiness} + kDeploying;
-  CHECK(app.read(deploying + ready("false")) == Health::pending);
-  app.now += std::chrono::minutes{5};
-  CHECK(app.read(deploying) == Health::pending);
-  app.has_old_task = false;
-  CHECK(app.read(deploying) == Health::unchecked);
 }
 
 TEST_CASE("a task that starts outside a deployment has no readiness check") {

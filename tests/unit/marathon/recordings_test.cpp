@@ -70,7 +70,8 @@ App app_with(const std::string& tasks) {
 std::map<std::string, Health> verdicts_of(const std::vector<App>& apps) {
   std::map<std::string, Health> out;
   for (const CheckedTask& task : HealthTracker{FrameworkId{"F"}, {}}.apply_all(apps, true).tasks) {
-    out.emplace(task.key.task.str(), task.health);
+    const bool has_result = task.health == Health::healthy || task.health == Health::unhealthy;
+    if (has_result) out.emplace(task.key.task.str(), task.health);
   }
   return out;
 }

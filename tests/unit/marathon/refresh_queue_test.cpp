@@ -83,6 +83,17 @@ TEST_CASE("one full refresh replaces the requests for many due apps") {
   CHECK_FALSE(second.next().has_value());
 }
 
+TEST_CASE("a small share of a large Marathon's apps is refreshed without the list") {
+  RefreshQueue queue;
+  queue.set_app_count(1000);
+  for (int i = 0; i < 100; ++i) queue.add("/" + std::to_string(i), at(1));
+  for (int i = 0; i < 100; ++i) {
+    REQUIRE_FALSE(queue.next()->app.empty());
+    queue.start(queue.next()->app, at(1));
+  }
+  CHECK_FALSE(queue.next().has_value());
+}
+
 TEST_CASE("a slow server receives fewer full refreshes") {
   RefreshQueue queue;
   queue.add_all(at(0));
