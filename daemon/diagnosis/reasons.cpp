@@ -105,6 +105,11 @@ Reason task_reason(const Task& task) noexcept {
   return health == Health::unhealthy ? Reason::unhealthy : Reason::ok;
 }
 
+bool may_still_work(Reason reason) noexcept {
+  return reason == Reason::agent_unreachable || reason == Reason::health_pending ||
+         reason == Reason::stopping;
+}
+
 std::string describe_condition(const Task& task, const std::string& check_result) {
   const Reason reason = task_reason(task);
   if (reason == Reason::superseded) return "superseded by a newer instance (MUSTER_SINGLE)";

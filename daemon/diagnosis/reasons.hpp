@@ -60,6 +60,8 @@ api::Diagnosis diagnosis(Severity severity, Reason reason, std::string cause);
 
 /// Returns why Mesos, gossip or an operator keeps the task out of service, or Reason::ok.
 Reason task_reason(const Task& task) noexcept;
+/// Returns true for the reasons of last resorts that probably serve their clients.
+bool may_still_work(Reason reason) noexcept;
 /// Describes the task's condition. `check_result` is the scheduler's last failed health check.
 std::string describe_condition(const Task& task, const std::string& check_result = {});
 

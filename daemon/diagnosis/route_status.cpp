@@ -117,8 +117,7 @@ void diagnose_route(api::EdgeApp& app, const api::Edge& ingress, edge::Omission 
   InstanceTally instances;
   for (const api::EdgeInstance& instance : app.instances) {
     const Reason reason = parse_reason(instance.reason);
-    instances.add(reason, instance.endpoint,
-                  reason == Reason::agent_unreachable && instance.state == "in");
+    instances.add(reason, instance.endpoint, may_still_work(reason) && instance.state == "in");
   }
   app.routes = list_routes(app);
   app.usable = instances.usable();

@@ -25,12 +25,6 @@ const char* describe_probe(lb::ProbeResult result) {
   return result == lb::ProbeResult::refused ? "refuses connections" : "does not respond";
 }
 
-/// Returns true for the reasons of last resorts that probably work.
-bool may_still_work(Reason reason) {
-  return reason == Reason::agent_unreachable || reason == Reason::health_pending ||
-         reason == Reason::stopping;
-}
-
 /// Joins a VIP's backends with the tasks that declare it.
 class BackendRows {
  public:

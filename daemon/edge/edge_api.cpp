@@ -29,7 +29,8 @@ using OutOfService = std::map<TaskKey, Reason>;
 
 void add_out_of_service(const ServedPort& served, const cluster::Table& view, OutOfService& out) {
   for (const edge::Instance& instance : served.instances) {
-    const auto task = instance.healthy && !instance.host_down ? nullptr : view.task(instance.task);
+    if (instance.preference == TaskPreference::serving) continue;
+    const auto task = view.task(instance.task);
     if (task != nullptr) out.emplace(instance.task, task_reason(*task));
   }
 }
@@ -45,7 +46,7 @@ const char* unserved_state(const edge::Instance& instance, Reason reason) {
   if (reason == Reason::drained) return "drained";
   if (reason == Reason::agent_unreachable) return "agent unreachable";
   if (instance.draining) return "rests";
-  return !instance.healthy || !instance.host_down ? "unfit" : "host down";
+  return instance.preference == TaskPreference::host_down ? "host down" : "unfit";
 }
 
 std::vector<api::EdgeInstance> describe_instances(const ServedPort& served,

@@ -33,18 +33,23 @@ const Endpoint* endpoint_of(const Task& task, const TaskPort& port) {
 }
 
 bool is_usable(const Instance& one) {
-  return one.healthy && !one.draining && !one.host_down && one.failure == ConnectFailure::none;
+  return one.preference == TaskPreference::serving && !one.draining &&
+         one.failure == ConnectFailure::none;
 }
 
 std::set<Endpoint> serving_endpoints(const std::vector<Instance>& instances) {
-  std::set<Endpoint> up;
-  std::set<Endpoint> any;
+  std::set<Endpoint> serving;
+  std::optional<std::pair<bool, TaskPreference>> best;
   for (const Instance& one : instances) {
-    if (!one.healthy || one.draining) continue;
-    any.insert(one.endpoint);
-    if (is_usable(one)) up.insert(one.endpoint);
+    if (one.preference == TaskPreference::never || one.draining) continue;
+    const std::pair rank{one.failure != ConnectFailure::none, one.preference};
+    if (!best || rank < *best) {
+      best = rank;
+      serving.clear();
+    }
+    if (rank == *best) serving.insert(one.endpoint);
   }
-  return up.empty() ? any : up;
+  return serving;
 }
 
 Availability availability_of(const ServedPort& served) {
@@ -67,7 +72,7 @@ AppVersion version_of(const std::string& app, const AppRules& rules, const Tasks
   AppVersion version{app, rules.deployment.value_or(Deployment{}), {}, 0};
   for (const auto& [key, task] : tasks) {
     if (is_serving(*task)) version.tasks.push_back(key.task);
-    if (can_serve(*task) && !task->host_down) ++version.healthy;
+    if (preference_of(*task) == TaskPreference::serving) ++version.healthy;
   }
   return version;
 }
@@ -208,7 +213,8 @@ std::set<Endpoint> Apps::unreachable_endpoints() const {
   if (connect_failures_.empty()) return endpoints;
   for (const auto& [port, served] : ports_) {
     for (const Instance& one : served.instances) {
-      if (one.healthy && one.failure != ConnectFailure::none) endpoints.insert(one.endpoint);
+      const bool could_serve = one.preference != TaskPreference::never;
+      if (could_serve && one.failure != ConnectFailure::none) endpoints.insert(one.endpoint);
     }
   }
   return endpoints;
@@ -407,17 +413,19 @@ void Apps::add_instances(const App& app, const PortRules& rules, const std::set<
     } else if (is_denied_ && is_denied_(*task, *port)) {
       omit(Omission::denied);
     } else {
-      served.instances.push_back(
-          {key, *at, can_serve(*task), task->host_down, draining.contains(key.task)});
+      served.instances.push_back({key, *at, preference_of(*task), draining.contains(key.task)});
     }
   }
 }
 
-// Each VIP is one instance, which is healthy while any of the app's own tasks is.
+// Each VIP is one instance, which ranks as the best of the app's own tasks. Their hosts do not
+// matter, because they serve no requests.
 void Apps::add_vip_instances(const App& app, const PortRules& rules, ServedPort& served,
                              AppRules& out) const {
-  const bool healthy =
-      std::ranges::any_of(app.tasks, [](const auto& entry) { return can_serve(*entry.second); });
+  TaskPreference best = TaskPreference::never;
+  for (const auto& [key, task] : app.tasks) {
+    best = std::min(best, can_serve(*task) ? TaskPreference::serving : preference_of(*task));
+  }
   for (const VipTarget& vip : rules.vips) {
     const auto report = [&](const std::string& reason) {
       served.omission = std::max(served.omission, Omission::no_vip);
@@ -438,7 +446,7 @@ void Apps::add_vip_instances(const App& app, const PortRules& rules, ServedPort&
           "BACKEND_NETWORK_ALLOWED_ACL, BIND_ADDR and empty templates");
     } else if (!app.tasks.empty()) {
       served.instances.push_back(
-          {app.tasks.begin()->first, {address->second, vip.port}, healthy, false, false});
+          {app.tasks.begin()->first, {address->second, vip.port}, best, false});
     }
   }
 }

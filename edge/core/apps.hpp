@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "base/cluster_delta.hpp"
+#include "base/preference.hpp"
 #include "edge/core/access_rules.hpp"
 #include "edge/core/canary_access.hpp"
 #include "edge/core/cookies.hpp"
@@ -51,9 +52,8 @@ enum class Omission : std::uint8_t {
 struct Instance {
   TaskKey task;
   Endpoint endpoint;
-  bool healthy = false;    // running, and not failing a health check
-  bool host_down = false;  // its host is unreachable
-  bool draining = false;   // drained in favor of a newer version's instance
+  TaskPreference preference = TaskPreference::never;
+  bool draining = false;  // drained in favor of a newer version's instance
   ConnectFailure failure = ConnectFailure::none;
   friend auto operator<=>(const Instance&, const Instance&) = default;
 };
@@ -62,8 +62,8 @@ struct Instance {
 struct ServedPort {
   PortRules rules;
   std::vector<Instance> instances;  // sorted by task
-  /// The endpoints that receive requests. Unreachable instances are included only if no other
-  /// remains, because failure detection is then more likely to be wrong.
+  /// The endpoints that receive requests. As for a VIP, that is the best class of instances that
+  /// this node can connect to, or else the best class.
   std::set<Endpoint> serving;
   Omission omission = Omission::none;
   friend bool operator==(const ServedPort&, const ServedPort&) = default;
@@ -82,7 +82,7 @@ class Apps {
   void apply(const ClusterDelta&, const AppLookup& find = {});
   /// Replaces the endpoints that this node cannot connect to.
   void set_connect_failures(ConnectFailures failures);
-  /// Returns those of the failed endpoints that still belong to a healthy instance.
+  /// Returns those of the failed endpoints that still belong to an instance that could serve.
   std::set<Endpoint> unreachable_endpoints() const;
   /// Omits the denied instances, also those of this node, which the kernel would not deny. Their
   /// apps get a problem with the label MUSTER_ALLOW. An empty function denies nothing.

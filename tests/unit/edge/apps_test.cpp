@@ -49,14 +49,14 @@ TEST_CASE("edge apps: a task keeps its labels when a node reports it without lab
     cluster.put(reported);
     apps.apply(cluster.take());
     REQUIRE(apps.ports().size() == 1);
-    CHECK(apps.ports().at(kPort).serving.size() == (state == TaskState::running ? 1 : 0));
+    CHECK(apps.ports().at(kPort).instances.size() == 1);
   }
   cluster.erase(reported);
   apps.apply(cluster.take());
   CHECK(apps.ports().empty());
 }
 
-TEST_CASE("edge apps: only instances that can serve get requests") {
+TEST_CASE("edge apps: the best class of instances gets the requests") {
   Cluster cluster;
   Task sick = task_of("/shop/web", 1, kWeb);
   sick.health_by_marathon = Health::unhealthy;
@@ -66,14 +66,23 @@ TEST_CASE("edge apps: only instances that can serve get requests") {
   young.state = TaskState::staging;
   Task lost = task_of("/shop/web", 4, kWeb);
   lost.host_down = true;
-  for (const Task& task : {sick, killed, young, lost}) cluster.put(task);
+  Task waiting = task_of("/shop/web", 6, kWeb);
+  waiting.health_by_marathon = Health::pending;
+  for (const Task& task : {sick, young, lost}) cluster.put(task);
   Apps apps = apps_of(cluster);
   // If no other instance remains, the failure detection is more likely to be wrong.
   CHECK(apps.ports().at(kPort).serving == std::set{at(4, 31000)});
 
-  cluster.put(task_of("/shop/web", 5, kWeb));
-  apps.apply(cluster.take());
-  CHECK(apps.ports().at(kPort).serving == std::set{at(5, 31000)});
+  const auto serving_with = [&](const Task& task) {
+    cluster.put(task);
+    apps.apply(cluster.take());
+    return apps.ports().at(kPort).serving;
+  };
+  CHECK(serving_with(killed) == std::set{at(2, 31000)});
+  CHECK(serving_with(waiting) == std::set{at(6, 31000)});
+  CHECK(serving_with(task_of("/shop/web", 5, kWeb)) == std::set{at(5, 31000)});
+  apps.set_connect_failures({{at(5, 31000), ConnectFailure::refused}});
+  CHECK(apps.ports().at(kPort).serving == std::set{at(6, 31000)});
 }
 
 TEST_CASE("edge apps: an app without usable instances keeps its route") {
