@@ -27,7 +27,7 @@
 #include "cluster/core/subnets.hpp"
 #include "network/core/direct_routes.hpp"
 #include "network/core/tunnel_plan.hpp"
-#include "network/io/overlay_reconciler.hpp"
+#include "network/io/overlay/overlay_reconciler.hpp"
 
 namespace muster::network {
 namespace {

@@ -37,8 +37,8 @@
 #include "host/only_one.hpp"
 #include "lb/io/balancer.hpp"
 #include "lb/io/driver_choice.hpp"
-#include "network/io/removal.hpp"
-#include "network/io/vip_lease.hpp"
+#include "network/io/bgp/vip_lease.hpp"
+#include "network/io/overlay/removal.hpp"
 
 namespace {
 

@@ -8,7 +8,7 @@
 
 #include "base/container_network.hpp"
 #include "mesos/io/agent_poller.hpp"
-#include "network/io/path_checks.hpp"
+#include "network/io/overlay/path_checks.hpp"
 
 namespace muster::host {
 

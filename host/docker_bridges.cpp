@@ -14,8 +14,8 @@
 #include "host/docker_nat.hpp"
 #include "network/core/addresses.hpp"
 #include "network/core/previous_ranges.hpp"
-#include "network/io/firewall_trace.hpp"
-#include "network/io/tunnel.hpp"
+#include "network/io/firewall/firewall_trace.hpp"
+#include "network/io/overlay/tunnel.hpp"
 
 namespace muster::host {
 namespace {

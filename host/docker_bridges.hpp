@@ -8,7 +8,7 @@
 #include "base/prefix.hpp"
 #include "base/result.hpp"
 #include "network/core/node_file.hpp"
-#include "network/io/path_checks.hpp"
+#include "network/io/overlay/path_checks.hpp"
 
 /// Docker's bridges as the kernel shows them, without the Docker socket. All sockets are rtnetlink
 /// sockets, and all errors are the kernel's.

@@ -12,7 +12,7 @@
 #include "base/io/nft/table_names.hpp"
 #include "base/io/nft/tables.hpp"
 #include "base/io/state_file.hpp"
-#include "network/io/firewall_trace.hpp"
+#include "network/io/firewall/firewall_trace.hpp"
 
 namespace muster::host {
 namespace {

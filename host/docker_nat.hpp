@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/io/netlink.hpp"
-#include "network/io/firewall_rule.hpp"
+#include "network/io/firewall/firewall_rule.hpp"
 
 namespace muster::host {
 

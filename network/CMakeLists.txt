@@ -7,9 +7,9 @@ muster_library(network::core
 
 muster_library(network::io
   HEADERS io/state_directory.hpp io/links.hpp io/listeners.hpp io/rule_writer.hpp io/rules.hpp io/rules_schema.hpp io/uplinks.hpp
-    io/policy_egress.hpp io/policy_rule_writer.hpp io/policy_reader.hpp io/policy_remote.hpp io/policy_schema.hpp io/policy_table.hpp
+    io/policy/policy_egress.hpp io/policy/policy_rule_writer.hpp io/policy/policy_reader.hpp io/policy/policy_remote.hpp io/policy/policy_schema.hpp io/policy/policy_table.hpp
   SOURCES io/state_directory.cpp io/links.cpp io/links_source_routing.cpp io/listeners.cpp io/rules.cpp io/rules_schema.cpp io/uplinks.cpp
-    io/policy_egress.cpp io/policy_rule_writer.cpp io/policy_reader.cpp io/policy_remote.cpp io/policy_schema.cpp io/policy_table.cpp
+    io/policy/policy_egress.cpp io/policy/policy_rule_writer.cpp io/policy/policy_reader.cpp io/policy/policy_remote.cpp io/policy/policy_schema.cpp io/policy/policy_table.cpp
   DEPENDS muster::network::core muster::base::netlink)
 
 # Started for each container, so a launch waits for all that it loads: with every library in it, the C library too, it
@@ -33,13 +33,13 @@ endif()
 
 # What the daemon does between nodes; muster-cni needs nothing of it.
 muster_library(network::overlay
-  HEADERS io/overlay.hpp io/overlay_reconciler.hpp io/path_probe.hpp io/pmtu_prober.hpp io/removal.hpp io/tunnel.hpp io/tunnel_guard.hpp io/tunnel_messages.hpp io/tunnel_watch.hpp
-    io/bgp_sessions.hpp io/vip_lease.hpp io/vip_obstacles.hpp
-    io/container_links.hpp io/firewall_rule.hpp io/firewall_trace.hpp io/kernel_requirements.hpp io/overlay_inspection.hpp io/path_checks.hpp
-    io/egress_filter.hpp io/policy_connections.hpp io/policy_enforcer.hpp io/direct_guard.hpp io/direct_router.hpp io/route_probe.hpp
-  SOURCES io/overlay.cpp io/overlay_reconciler.cpp io/path_probe.cpp io/pmtu_prober.cpp io/removal.cpp io/tunnel.cpp io/tunnel_device.cpp io/tunnel_entries.cpp io/tunnel_guard.cpp
-    io/tunnel_watch.cpp io/bgp_sessions.cpp io/vip_lease.cpp io/vip_obstacles.cpp
-    io/container_links.cpp io/firewall_rule.cpp io/firewall_trace.cpp io/firewall_xt.cpp io/kernel_requirements.cpp io/overlay_inspection.cpp io/path_checks.cpp
-    io/path_checks_firewall.cpp
-    io/egress_filter.cpp io/policy_connections.cpp io/policy_enforcer.cpp io/direct_guard.cpp io/direct_router.cpp io/route_probe.cpp
+  HEADERS io/overlay/overlay.hpp io/overlay/overlay_reconciler.hpp io/overlay/path_probe.hpp io/overlay/pmtu_prober.hpp io/overlay/removal.hpp io/overlay/tunnel.hpp io/overlay/tunnel_guard.hpp io/overlay/tunnel_messages.hpp io/overlay/tunnel_watch.hpp
+    io/bgp/bgp_sessions.hpp io/bgp/vip_lease.hpp io/bgp/vip_obstacles.hpp
+    io/overlay/container_links.hpp io/firewall/firewall_rule.hpp io/firewall/firewall_trace.hpp io/overlay/kernel_requirements.hpp io/overlay/overlay_inspection.hpp io/overlay/path_checks.hpp
+    io/policy/egress_filter.hpp io/policy/policy_connections.hpp io/policy/policy_enforcer.hpp io/direct/direct_guard.hpp io/direct/direct_router.hpp io/direct/route_probe.hpp
+  SOURCES io/overlay/overlay.cpp io/overlay/overlay_reconciler.cpp io/overlay/path_probe.cpp io/overlay/pmtu_prober.cpp io/overlay/removal.cpp io/overlay/tunnel.cpp io/overlay/tunnel_device.cpp io/overlay/tunnel_entries.cpp io/overlay/tunnel_guard.cpp
+    io/overlay/tunnel_watch.cpp io/bgp/bgp_sessions.cpp io/bgp/vip_lease.cpp io/bgp/vip_obstacles.cpp
+    io/overlay/container_links.cpp io/firewall/firewall_rule.cpp io/firewall/firewall_trace.cpp io/firewall/firewall_xt.cpp io/overlay/kernel_requirements.cpp io/overlay/overlay_inspection.cpp io/overlay/path_checks.cpp
+    io/overlay/path_checks_firewall.cpp
+    io/policy/egress_filter.cpp io/policy/policy_connections.cpp io/policy/policy_enforcer.cpp io/direct/direct_guard.cpp io/direct/direct_router.cpp io/direct/route_probe.cpp
   DEPENDS muster::network::io muster::base::io)

@@ -9,7 +9,7 @@
 #include "config/config.hpp"
 #include "config/own_address.hpp"
 #include "network/core/bird_config.hpp"
-#include "network/io/tunnel.hpp"
+#include "network/io/overlay/tunnel.hpp"
 
 namespace muster::cli {
 namespace {

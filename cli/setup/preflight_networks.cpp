@@ -17,11 +17,11 @@
 #include "host/agent_cni_check.hpp"
 #include "network/core/addresses.hpp"
 #include "network/core/bird_config.hpp"
-#include "network/io/kernel_requirements.hpp"
-#include "network/io/path_checks.hpp"
+#include "network/io/bgp/vip_obstacles.hpp"
+#include "network/io/overlay/kernel_requirements.hpp"
+#include "network/io/overlay/path_checks.hpp"
+#include "network/io/overlay/tunnel.hpp"
 #include "network/io/state_directory.hpp"
-#include "network/io/tunnel.hpp"
-#include "network/io/vip_obstacles.hpp"
 
 namespace muster::cli {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "base/io/rtnetlink.hpp"
 #include "base/io/socket_diag.hpp"
-#include "network/io/firewall_trace.hpp"
+#include "network/io/firewall/firewall_trace.hpp"
 
 namespace muster::daemon {
 namespace {

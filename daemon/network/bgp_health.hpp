@@ -4,7 +4,7 @@
 #include <string>
 
 #include "daemon/health/health.hpp"
-#include "network/io/bgp_sessions.hpp"
+#include "network/io/bgp/bgp_sessions.hpp"
 
 namespace muster::daemon {
 

@@ -9,8 +9,8 @@
 #include "daemon/cluster_state.hpp"
 #include "daemon/lb/lb_module.hpp"
 #include "lb/io/kernel/sysctl.hpp"
-#include "network/io/vip_lease.hpp"
-#include "network/io/vip_obstacles.hpp"
+#include "network/io/bgp/vip_lease.hpp"
+#include "network/io/bgp/vip_obstacles.hpp"
 
 namespace muster::daemon {
 namespace {

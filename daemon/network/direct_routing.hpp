@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "base/member.hpp"
-#include "network/io/direct_router.hpp"
-#include "network/io/overlay.hpp"
+#include "network/io/direct/direct_router.hpp"
+#include "network/io/overlay/overlay.hpp"
 
 namespace muster::daemon {
 

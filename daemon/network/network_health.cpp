@@ -3,7 +3,7 @@
 #include "base/text.hpp"
 #include "daemon/gossip/gossip_health.hpp"
 #include "daemon/network/overlay_state.hpp"
-#include "network/io/removal.hpp"
+#include "network/io/overlay/removal.hpp"
 
 namespace muster::daemon {
 namespace {

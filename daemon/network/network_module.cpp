@@ -25,8 +25,8 @@
 #include "host/agent_cni_check.hpp"
 #include "network/core/addresses.hpp"
 #include "network/core/previous_ranges.hpp"
-#include "network/io/removal.hpp"
-#include "network/io/tunnel.hpp"
+#include "network/io/overlay/removal.hpp"
+#include "network/io/overlay/tunnel.hpp"
 
 namespace muster::daemon {
 namespace {

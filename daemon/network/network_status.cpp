@@ -4,7 +4,7 @@
 #include <map>
 #include <utility>
 
-#include "network/io/tunnel.hpp"
+#include "network/io/overlay/tunnel.hpp"
 
 namespace muster::daemon {
 

@@ -7,7 +7,7 @@
 #include "daemon/capabilities.hpp"
 #include "network/core/addresses.hpp"
 #include "network/core/previous_ranges.hpp"
-#include "network/io/tunnel.hpp"
+#include "network/io/overlay/tunnel.hpp"
 
 namespace muster::daemon {
 namespace {

@@ -12,8 +12,8 @@
 #include "daemon/config.hpp"
 #include "daemon/network/direct_routing.hpp"
 #include "lb/core/forward.hpp"
-#include "network/io/overlay.hpp"
-#include "network/io/pmtu_prober.hpp"
+#include "network/io/overlay/overlay.hpp"
+#include "network/io/overlay/pmtu_prober.hpp"
 
 namespace muster::daemon {
 

@@ -11,7 +11,7 @@
 
 #include "base/cluster_delta.hpp"
 #include "base/time.hpp"
-#include "network/io/policy_table.hpp"
+#include "network/io/policy/policy_table.hpp"
 
 namespace muster::daemon {
 

@@ -11,7 +11,7 @@
 #include "base/text.hpp"
 #include "daemon/policy/task_policy.hpp"
 #include "network/core/docker_containers.hpp"
-#include "network/io/egress_filter.hpp"
+#include "network/io/policy/egress_filter.hpp"
 
 namespace muster::daemon {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "api/policy.hpp"
 #include "daemon/policy/container_index.hpp"
-#include "network/io/policy_enforcer.hpp"
+#include "network/io/policy/policy_enforcer.hpp"
 
 namespace muster::daemon {
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "base/task.hpp"
-#include "network/io/policy_remote.hpp"
+#include "network/io/policy/policy_remote.hpp"
 
 /// Derives network policy from task records.
 namespace muster::daemon {

@@ -10,7 +10,7 @@
 #include "base/io/state_file.hpp"
 #include "base/text.hpp"
 #include "network/core/addresses.hpp"
-#include "network/io/firewall_trace.hpp"
+#include "network/io/firewall/firewall_trace.hpp"
 #include "network/io/uplinks.hpp"
 
 namespace muster::daemon::self_test {

@@ -13,7 +13,7 @@
 /// Queries about the routes that the load balancer does not own.
 namespace muster::lb::routes {
 
-/// The rtm_protocol of the overlay network's routes (network/io/tunnel.hpp).
+/// The rtm_protocol of the overlay network's routes (network/io/overlay/tunnel.hpp).
 inline constexpr std::uint8_t kOverlay = 111;
 
 /// Returns the parts of `range` for which the main table has a blackhole, unreachable or prohibit

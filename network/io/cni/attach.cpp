@@ -13,7 +13,7 @@
 #include "network/io/cni/common.hpp"
 #include "network/io/cni/resolver.hpp"
 #include "network/io/listeners.hpp"
-#include "network/io/policy_table.hpp"
+#include "network/io/policy/policy_table.hpp"
 #include "network/io/rules.hpp"
 #include "network/io/state_directory.hpp"
 

@@ -3,7 +3,7 @@
 #include "network/core/addresses.hpp"
 #include "network/io/cni/attachments.hpp"
 #include "network/io/cni/common.hpp"
-#include "network/io/policy_table.hpp"
+#include "network/io/policy/policy_table.hpp"
 
 namespace muster::network::cni {
 namespace {

@@ -1,0 +1,59 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/endpoint.hpp"
+#include "base/io/netlink.hpp"
+#include "base/result.hpp"
+#include "network/core/node_file.hpp"
+#include "network/core/tunnel_plan.hpp"
+#include "network/io/overlay/container_links.hpp"
+
+/// Checks the parts of a container's packet path that muster does not own, and so only reports.
+namespace muster::network {
+
+struct PathProblem {
+  std::string description;
+  std::string remedy;
+  friend bool operator==(const PathProblem&, const PathProblem&) = default;
+};
+
+/// Reports disabled IP forwarding: globally, or on an interface that container traffic arrives on.
+/// `self` is the node's address.
+std::vector<PathProblem> check_forwarding(const NodeFile& node, const IpAddress& self,
+                                          const std::vector<LocalContainer>& containers);
+
+/// Reports an interface MTU that leaves too little room for container packets. `link_mtu` is the
+/// MTU of the interface that has the address `self`, or 0 if it is unknown.
+std::optional<PathProblem> check_mtu(const std::vector<ContainerNetwork>& networks,
+                                     const IpAddress& self, std::uint32_t link_mtu);
+
+/// Reports routing rules, such as a VPN's, that take precedence over the overlay's routes.
+std::vector<PathProblem> check_policy_routing(netlink::Socket& socket, const NodeFile& node,
+                                              const TunnelPlan& plan,
+                                              const std::vector<LocalContainer>& containers);
+
+struct FirewallCheck {
+  IpAddress self;
+  std::optional<IpAddress> peer = {};  // any other node
+  std::uint16_t tunnel_port = 0;
+  std::uint16_t agent_port = 0;         // of the local Mesos agent, which executors connect to
+  bool host_ports = false;              // whether any container has host ports
+  bool suggest_forward_accept = false;  // whether setting lb.forward_accept would help
+  bool direct = false;                  // checks the traffic on direct routes instead
+};
+
+/// Reports each firewall chain that drops container traffic, with the rule to add. Errors: the
+/// ruleset cannot be read.
+Result<std::vector<PathProblem>> check_firewall(const NodeFile& node, const FirewallCheck& check);
+
+/// Reports the settings and firewall chains that would drop traffic on direct routes through
+/// `node.direct_interface`. A probe cannot find these, because it ends at the node. Skips
+/// the firewall if `check` is empty.
+std::vector<PathProblem> check_direct_routing(const NodeFile& node,
+                                              std::optional<FirewallCheck> check);
+
+}  // namespace muster::network

@@ -1,0 +1,457 @@
+#include "network/io/policy/policy_enforcer.hpp"
+
+#include <algorithm>
+#include <optional>
+#include <spdlog/spdlog.h>
+#include <unistd.h>
+#include <utility>
+
+#include <boost/asio/posix/stream_descriptor.hpp>
+#include <boost/asio/post.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/thread_pool.hpp>
+
+#include "base/io/conntrack.hpp"
+#include "base/io/cpu_time.hpp"
+#include "base/io/nft/table_watch.hpp"
+#include "base/io/rtnetlink.hpp"
+#include "base/time.hpp"
+#include "network/core/addresses.hpp"
+#include "network/core/docker_containers.hpp"
+#include "network/io/policy/policy_connections.hpp"
+#include "network/io/policy/policy_schema.hpp"
+
+namespace muster::network {
+namespace {
+
+constexpr Duration kPolicyTick{1'000};
+constexpr Duration kPolicyCheckInterval{30'000};
+/// A plugin that has read the previous mode may create the tables again within this time.
+constexpr Duration kPolicyRemovalTime{10'000};
+/// A connection that stays open is reported again long before the daemon forgets its caller.
+constexpr Duration kPolicySweepInterval{3'600'000};
+/// Keeps a fight with another process from using a whole core.
+constexpr Duration kPolicyRepairPause{50};
+/// Reading the tables or conntrack takes at most one part in this many of a core.
+constexpr int kPolicyIdleFactor = 50;
+
+/// A counter restarts at zero when its table is replaced.
+std::uint64_t counter_increase(std::uint64_t before, std::uint64_t now) {
+  return now >= before ? now - before : now;
+}
+
+/// Returns true if a running container that muster-cni has protected is missing from the rules.
+bool has_lost_rules(netlink::Socket& socket, const std::vector<ContainerFile>& containers) {
+  auto routes = netlink::Socket::open(NETLINK_ROUTE);
+  return routes && std::ranges::any_of(containers, [&](const ContainerFile& file) {
+           // muster-cni sets `delays_reuse` only while policy is on.
+           if (file.group.empty() || !file.delays_reuse) return false;
+           // The link comes up after the rules are added, so it is checked first.
+           const auto link = rtnl::find_link(*routes, container_interface(file.address));
+           return link && *link && (*link)->is_up &&
+                  !find_policy_element(socket, policy_schema::kContainers, file.address);
+         });
+}
+
+void add_udp_ports(const RemoteContainer& container, std::set<Endpoint>& ports) {
+  if (!container.bypasses_host_ports) return;
+  for (const RemoteHostPort& port : container.host_ports) {
+    if (port.protocol == Protocol::udp) ports.insert(port.host);
+  }
+}
+
+}  // namespace
+
+/// All members belong to the worker thread, except for post() and the destructor.
+class PolicyEnforcer::Worker {
+ public:
+  Worker(boost::asio::any_io_executor control, std::function<void(Report)> on_report)
+      : control_{std::move(control)},
+        on_report_{std::make_shared<std::function<void(Report)>>(std::move(on_report))} {}
+  Worker(const Worker&) = delete;
+  Worker& operator=(const Worker&) = delete;
+  ~Worker() {
+    thread_.stop();
+    thread_.join();
+  }
+
+  void post(std::function<void()> job) { boost::asio::post(thread_, std::move(job)); }
+  void configure(Settings settings);
+  void replace_containers(Memberships containers, RemoteContainers protected_containers);
+  void update(const MembershipChanges& changes, const RemoteChanges& protected_containers);
+  void set_task_labels(TaskLabelsByAddress labels);
+
+ private:
+  bool is_on() const { return settings_.node.policy_mode != PolicyMode::off; }
+  bool open();
+  void turn_off();
+  void flush();
+  Result<void> save_task_labels(const StateDirectory& directory);
+  void reconcile();
+  void watch();
+  void repair();
+  void schedule_tick();
+  void tick();
+  void update_connections();
+  void end_denied_connections();
+  void redirect_udp_flows();
+  void read_callers(Report& report);
+  void send_report();
+
+  boost::asio::any_io_executor control_;
+  std::shared_ptr<std::function<void(Report)>> on_report_;
+  boost::asio::thread_pool thread_{1};
+  boost::asio::steady_timer tick_timer_{thread_};
+  boost::asio::steady_timer repair_timer_{thread_};
+  std::optional<PolicyTable> table_;
+  std::optional<nft::TableWatch> watch_;
+  std::optional<boost::asio::posix::stream_descriptor> descriptor_;
+
+  Settings settings_;
+  PolicyPeers peers_;
+  MembershipChanges pending_;
+  RemoteChanges replaced_;              // the values that the kernel still has
+  std::set<Endpoint> moved_udp_ports_;  // remote host ports whose flows may have the wrong server
+  std::set<Denial> open_connections_;   // not reported yet
+  TaskLabelsByAddress task_labels_;
+  std::shared_ptr<const std::vector<ContainerFile>> containers_ =
+      std::make_shared<const std::vector<ContainerFile>>();
+  std::int64_t containers_version_ = 0;
+  std::string error_;
+  bool ticking_ = false;
+  bool starting_ = true;  // the tables have been neither checked nor removed yet
+  bool repaired_ = false;
+  bool labels_changed_ = false;  // the kernel lacks the saved task labels
+  bool repair_scheduled_ = false;
+  bool sweep_due_ = false;  // open connections may no longer be allowed
+  TimePoint last_check_{};
+  TimePoint next_optional_check_{};
+  TimePoint next_repair_{};
+  TimePoint last_sweep_{};
+  TimePoint next_sweep_{};
+  TimePoint remove_until_{};
+  std::optional<PolicyCounts> counts_;  // empty before the first report
+  std::map<Denial, std::uint64_t> denials_;
+};
+
+void PolicyEnforcer::Worker::replace_containers(Memberships containers,
+                                                RemoteContainers protected_containers) {
+  peers_.containers = std::move(containers);
+  peers_.protected_containers = std::move(protected_containers);
+  pending_.clear();
+  for (const auto& [address, container] : peers_.protected_containers) {
+    add_udp_ports(container, moved_udp_ports_);
+  }
+}
+
+void PolicyEnforcer::Worker::configure(Settings settings) {
+  settings_ = std::move(settings);
+  peers_.containers_complete = settings_.containers_complete;
+  peers_.nodes = settings_.nodes;
+  peers_.edges = settings_.edges;
+  peers_.relays = settings_.relays;
+  peers_.nodes_complete = settings_.nodes_complete;
+  if (is_on()) {
+    sweep_due_ = true;
+    reconcile();
+  } else {
+    turn_off();
+    remove_until_ = Clock::now() + kPolicyRemovalTime;
+  }
+  if (!std::exchange(ticking_, true)) schedule_tick();
+}
+
+void PolicyEnforcer::Worker::turn_off() {
+  starting_ = false;
+  pending_.clear();
+  replaced_.clear();
+  descriptor_.reset();
+  watch_.reset();
+  auto table = PolicyTable::open();
+  const auto removed = table ? table->remove() : Result<std::size_t>{table.error()};
+  if (!removed) {
+    spdlog::warn("policy: cannot remove the nftables table {}: {}", kPolicyTable,
+                 removed.error().message());
+  }
+}
+
+/// Returns false after setting `error_`.
+bool PolicyEnforcer::Worker::open() {
+  if (watch_) return true;
+  auto table = PolicyTable::open();
+  auto opened =
+      table ? nft::TableWatch::open({kPolicyTable}, {table->socket().port()}) : table.error();
+  if (!opened) {
+    error_ = "cannot open a netlink socket: " + opened.error().message();
+    return false;
+  }
+  table_.emplace(std::move(*table));
+  watch_.emplace(std::move(*opened));
+  descriptor_.emplace(thread_, ::dup(watch_->fd()));
+  watch();
+  return true;
+}
+
+void PolicyEnforcer::Worker::update(const MembershipChanges& changes,
+                                    const RemoteChanges& protected_containers) {
+  // Changes that are already queued join the same transaction.
+  if (pending_.empty() && replaced_.empty()) post([this] { flush(); });
+  for (const auto& [address, container] : protected_containers) {
+    const auto old = peers_.protected_containers.extract(address);
+    replaced_.try_emplace(address, old ? std::optional{old.mapped()} : std::nullopt);
+    if (old) add_udp_ports(old.mapped(), moved_udp_ports_);
+    if (!container) continue;
+    add_udp_ports(*container, moved_udp_ports_);
+    peers_.protected_containers.emplace(address, *container);
+  }
+  for (const auto& [address, group] : changes) {
+    pending_.insert_or_assign(address, group);
+    const auto old = peers_.containers.find(address);
+    if (old != peers_.containers.end() && !old->second.empty()) sweep_due_ = true;
+    if (group) {
+      peers_.containers.insert_or_assign(address, *group);
+    } else {
+      peers_.containers.erase(address);
+    }
+  }
+}
+
+void PolicyEnforcer::Worker::flush() {
+  if ((pending_.empty() && replaced_.empty()) || !is_on()) return;
+  if (!error_.empty() || !table_->update(settings_.node, peers_, pending_, replaced_)) reconcile();
+  pending_.clear();
+  replaced_.clear();
+}
+
+void PolicyEnforcer::Worker::set_task_labels(TaskLabelsByAddress labels) {
+  task_labels_ = std::move(labels);
+  if (!is_on()) return;
+  const auto directory = StateDirectory::open(settings_.directory);
+  if (!directory) return;
+  if (!save_task_labels(*directory) || labels_changed_) reconcile();
+}
+
+Result<void> PolicyEnforcer::Worker::save_task_labels(const StateDirectory& directory) {
+  const auto previous = directory.task_labeled_containers();
+  auto current = task_labeled_containers(directory.containers(), task_labels_, previous);
+  const auto docker =
+      docker_containers(settings_.node, task_labels_, settings_.containers_complete, previous);
+  current.insert(current.end(), docker.begin(), docker.end());
+  if (current == previous) return {};
+  // The connections that a container accepted before its labels were known must end.
+  sweep_due_ = labels_changed_ = true;
+  return directory.save_task_labeled_containers(current);
+}
+
+void PolicyEnforcer::Worker::reconcile() {
+  last_check_ = Clock::now();
+  const auto cpu_start = thread_cpu_time();
+  if (!open()) return;
+  const auto directory = StateDirectory::open(settings_.directory);
+  if (!directory) {
+    error_ = "cannot open " + settings_.directory + ": " + directory.error().message();
+    return;
+  }
+  if (std::exchange(starting_, false) &&
+      has_lost_rules(table_->socket(), directory->containers_with_task_labels())) {
+    repaired_ = true;
+  }
+  containers_version_ = directory->containers_version();
+  const auto saved = save_task_labels(*directory);
+  labels_changed_ = false;
+  replaced_.clear();
+  const auto outcome = table_->reconcile(settings_.node, peers_, *directory);
+  error_.clear();
+  if (!saved) {
+    error_ = "cannot save task labels in " + settings_.directory + ": " + saved.error().message();
+  }
+  if (!outcome) {
+    error_ = "cannot apply the nftables table " + std::string{kPolicyTable} + ": " +
+             outcome.error().message();
+  } else if (*outcome == nft::TableChange::table) {
+    counts_ = PolicyCounts{};
+    denials_.clear();
+  }
+  if (outcome && *outcome >= nft::TableChange::rules) sweep_due_ = true;
+  containers_ =
+      std::make_shared<const std::vector<ContainerFile>>(directory->containers_with_task_labels());
+  next_optional_check_ = last_check_ + (thread_cpu_time() - cpu_start) * kPolicyIdleFactor;
+}
+
+void PolicyEnforcer::Worker::watch() {
+  descriptor_->async_wait(boost::asio::posix::stream_descriptor::wait_read,
+                          [this](const ErrorCode& error) {
+                            if (error || !watch_) return;
+                            const nft::TableWatch::Changes changes = watch_->drain();
+                            if (changes.foreign) repair();
+                            if (changes.plugin_replaced || changes.lost) reconcile();
+                            watch();
+                          });
+}
+
+void PolicyEnforcer::Worker::repair() {
+  if (std::exchange(repair_scheduled_, true)) return;
+  repair_timer_.expires_at(next_repair_);
+  repair_timer_.async_wait([this](const ErrorCode& error) {
+    repair_scheduled_ = false;
+    if (error || !is_on()) return;
+    repaired_ = sweep_due_ = true;
+    reconcile();
+    update_connections();
+    next_repair_ = Clock::now() + kPolicyRepairPause;
+  });
+}
+
+void PolicyEnforcer::Worker::schedule_tick() {
+  tick_timer_.expires_after(kPolicyTick);
+  tick_timer_.async_wait([this](const ErrorCode& error) {
+    if (!error) tick();
+  });
+}
+
+void PolicyEnforcer::Worker::tick() {
+  const TimePoint now = Clock::now();
+  if (!is_on()) {
+    turn_off();
+    ticking_ = now < remove_until_;
+    if (ticking_) schedule_tick();
+    return;
+  }
+  const auto directory = StateDirectory::open(settings_.directory);
+  const bool files_changed = directory && directory->containers_version() != containers_version_;
+  if (!error_.empty() || now - last_check_ >= kPolicyCheckInterval ||
+      (files_changed && now >= next_optional_check_)) {
+    reconcile();
+  } else if (files_changed) {
+    containers_ = std::make_shared<const std::vector<ContainerFile>>(
+        directory->containers_with_task_labels());
+  }
+  send_report();  // also notices the connections that conntrack has picked up
+  sweep_due_ = sweep_due_ || now - last_sweep_ >= kPolicySweepInterval;
+  update_connections();
+  schedule_tick();
+}
+
+void PolicyEnforcer::Worker::update_connections() {
+  const TimePoint start = Clock::now();
+  if (!error_.empty() || start < next_sweep_) return;
+  const auto cpu_start = thread_cpu_time();
+  if (!moved_udp_ports_.empty()) redirect_udp_flows();
+  if (sweep_due_) end_denied_connections();
+  next_sweep_ = start + (thread_cpu_time() - cpu_start) * kPolicyIdleFactor;
+}
+
+void PolicyEnforcer::Worker::end_denied_connections() {
+  // Missing knowledge must not end a connection.
+  if (!settings_.containers_complete || !settings_.nodes_complete) return;
+  sweep_due_ = false;
+  last_sweep_ = Clock::now();
+  auto sweep = sweep_connections(table_->socket(), settings_, *containers_,
+                                 table_->remote_containers(), peers_.protected_containers);
+  if (!sweep) {
+    spdlog::warn("policy: cannot end connections that are no longer allowed: {}",
+                 sweep.error().message());
+    return;
+  }
+  if (sweep->ended > 0) {
+    spdlog::debug("policy: ended {} connections that are no longer allowed", sweep->ended);
+  }
+  open_connections_.merge(sweep->tolerated);
+}
+
+/// A UDP flow keeps its translation for as long as its client sends.
+void PolicyEnforcer::Worker::redirect_udp_flows() {
+  std::map<Endpoint, Endpoint> targets;
+  for (const auto& [address, container] : peers_.protected_containers) {
+    if (!container.bypasses_host_ports) continue;
+    targets.merge(host_port_targets(address, container, Protocol::udp, peers_.nodes));
+  }
+  std::set<Endpoint> moved;
+  for (const Endpoint& port : std::exchange(moved_udp_ports_, {})) {
+    moved.insert(port);
+    const auto node = peers_.nodes.find(port.address);
+    if (node == peers_.nodes.end()) continue;
+    for (const IpAddress& address : node->second) moved.insert({address, port.port});
+  }
+  const auto is_stale = [&](const Endpoint& destination, const std::optional<Endpoint>& server) {
+    const auto target = targets.find(destination);
+    return moved.contains(destination) &&
+           server != (target == targets.end() ? destination : target->second);
+  };
+  for (const Family family : {Family::v4, Family::v6}) {
+    (void)conntrack::forget_udp(table_->socket(), family, is_stale);
+  }
+}
+
+void PolicyEnforcer::Worker::read_callers(Report& report) {
+  KernelDenials denials = read_denials(table_->socket());
+  for (const auto& [denial, packets] : denials.packets) {
+    const std::uint64_t increase = counter_increase(denials_[denial], packets);
+    if (increase > 0) report.denials[denial] = increase;
+  }
+  denials_ = std::move(denials.packets);
+  for (const auto& full : denials.full_sets) {
+    report.lost_denials = true;
+    if (!table_->forget_callers(full.first, full.second)) continue;
+    std::erase_if(denials_, [&full](const auto& entry) {
+      return std::pair{entry.first.source.family(), entry.first.kind} == full;
+    });
+  }
+}
+
+void PolicyEnforcer::Worker::send_report() {
+  Report report{.error = error_,
+                .repaired = std::exchange(repaired_, false),
+                .containers = containers_,
+                .counts = {},
+                .denials = {}};
+  const PolicyCounts counts = table_ ? read_policy_counts(table_->socket()) : PolicyCounts{};
+  if (table_ && counts != counts_) {
+    // The metrics start at zero, even if a previous run has left counters.
+    const PolicyCounts before = std::exchange(counts_, counts).value_or(counts);
+    report.counts = {counter_increase(before.denied, counts.denied),
+                     counter_increase(before.audited, counts.audited),
+                     counter_increase(before.unknown_source, counts.unknown_source)};
+    if (counts.picked_up != before.picked_up) sweep_due_ = true;
+    read_callers(report);
+  }
+  for (const Denial& open : std::exchange(open_connections_, {})) report.denials.try_emplace(open);
+  boost::asio::post(control_, [weak = std::weak_ptr{on_report_}, report = std::move(report)] {
+    if (const auto on_report = weak.lock()) (*on_report)(report);
+  });
+}
+
+PolicyEnforcer::PolicyEnforcer(boost::asio::any_io_executor control,
+                               std::function<void(Report)> on_report)
+    : worker_{std::make_unique<Worker>(std::move(control), std::move(on_report))} {}
+
+PolicyEnforcer::~PolicyEnforcer() = default;
+
+void PolicyEnforcer::configure(Settings settings) {
+  worker_->post([worker = worker_.get(), settings = std::move(settings)]() mutable {
+    worker->configure(std::move(settings));
+  });
+}
+
+void PolicyEnforcer::configure(Settings settings, Memberships containers,
+                               RemoteContainers protected_containers) {
+  worker_->post([worker = worker_.get(), settings = std::move(settings),
+                 containers = std::move(containers),
+                 remote = std::move(protected_containers)]() mutable {
+    worker->replace_containers(std::move(containers), std::move(remote));
+    worker->configure(std::move(settings));
+  });
+}
+
+void PolicyEnforcer::set_task_labels(TaskLabelsByAddress labels) {
+  worker_->post([worker = worker_.get(), labels = std::move(labels)]() mutable {
+    worker->set_task_labels(std::move(labels));
+  });
+}
+
+void PolicyEnforcer::update(MembershipChanges changes, RemoteChanges protected_containers) {
+  worker_->post([worker = worker_.get(), changes = std::move(changes),
+                 remote = std::move(protected_containers)] { worker->update(changes, remote); });
+}
+
+}  // namespace muster::network
