@@ -1,14 +1,14 @@
 """What app teams do."""
 
 from .definitions import CHECKS
-from .model import EDGE_NODE, SERVICES, App, Release
+from .model import EDGE_NODE, SERVICES, App, Path, Release
 from .plan import ALL_PATHS, INGRESS_PATHS, Action, NotApplicable, OperationKind, Plan
 
 COLORS = ("blue", "green", "red")
 PORT_LISTS = ("http", "http+admin", "admin+http")
 
 # The paths that lose no request while one app or release takes over from another.
-HANDOVER_PATHS = INGRESS_PATHS
+HANDOVER_PATHS = INGRESS_PATHS | {Path.VIP, Path.VIP_NAME}
 
 
 def unused_id(plan: Plan, service: str) -> str:
@@ -27,7 +27,7 @@ def create(plan: Plan, service: str) -> None:
 def deploy(plan: Plan, service: str) -> None:
     old = plan.running_app(service)
     app = plan.update_app(old, release=plan.next_release(old.release))
-    plan.step("deploy a release", lambda driver: driver.marathon.update(app))
+    plan.step("deploy a release", lambda driver: driver.marathon.update(app), lossless=HANDOVER_PATHS)
 
 
 def deploy_slowly(plan: Plan, service: str, **changes: object) -> None:
@@ -54,7 +54,7 @@ def change_check(plan: Plan, service: str, check: str) -> None:
 
 def restart(plan: Plan, service: str) -> None:
     app = plan.running_app(service)
-    plan.step("restart the app", lambda driver: driver.marathon.restart(app))
+    plan.step("restart the app", lambda driver: driver.marathon.restart(app), lossless=HANDOVER_PATHS)
 
 
 def roll_back(plan: Plan, service: str, method: str) -> None:
@@ -73,7 +73,7 @@ def scale(plan: Plan, service: str, instances: str) -> None:
     if plan.current_app(service).instances == int(instances):
         raise NotApplicable("the app already has this number of instances")
     app = plan.update_app(plan.current_app(service), instances=int(instances))
-    plan.step("scale the app", lambda driver: driver.marathon.scale(app))
+    plan.step("scale the app", lambda driver: driver.marathon.scale(app), lossless=HANDOVER_PATHS)
 
 
 def suspend(plan: Plan, service: str) -> None:
