@@ -66,7 +66,7 @@ def plugins(bench: Any) -> list[Any]:
 
 def kills(bench: Any) -> list[Any]:
     environment = {**os.environ, "MUSTER_CNI_CONTAINERS": str(bench.size(KILL_TEST_CONTAINERS, 160))}
-    done = subprocess.run([sys.executable, "-B", "-m", "pytest", "-s", HERE.parent / "tests/e2e/cni_stress_test.py", "-k", "killed_plugins"],
+    done = subprocess.run([sys.executable, "-B", "-m", "pytest", "-s", HERE.parent / "tests/e2e/network/cni_stress_test.py", "-k", "killed_plugins"],
                           env=environment, stdout=subprocess.PIPE, text=True, check=False)
     killed = re.search(r"(\d+) plugins killed", done.stdout)
     good = done.returncode == 0 and killed is not None

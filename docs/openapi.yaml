@@ -1,4 +1,4 @@
-# tests/e2e/openapi_test.py checks this file against the responses of a running cluster.
+# tests/e2e/api/openapi_test.py checks this file against the responses of a running cluster.
 openapi: 3.1.0
 info:
   title: muster HTTP API

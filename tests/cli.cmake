@@ -4,8 +4,8 @@ muster_test(cli_test LABEL unit
 muster_test(cli_rate_test LABEL unit SOURCES unit/cli/connection_rate_test.cpp DEPENDS muster::cli)
 muster_fuzzer(docker_files_fuzz muster::cli)
 
-muster_pytest("cli: help, options and output against a stub daemon" e2e/cli_usage_test.py LABELS unit asan TIMEOUT 120)
-muster_pytest("cli: commands, metrics and the manual's examples on a cluster" e2e/client_test.py LABELS e2e asan TIMEOUT 500)
-muster_pytest("cli: responses, command output and metrics match their recordings" e2e/recorded_output_test.py TIMEOUT 500)
-muster_pytest("runbook: the first command of each section shows the cause" e2e/runbook_test.py)
-muster_pytest("manual: the sample output matches a cluster" e2e/manual_test.py TIMEOUT 900)
+muster_pytest("cli: help, options and output against a stub daemon" e2e/cli/cli_usage_test.py LABELS unit asan TIMEOUT 120)
+muster_pytest("cli: commands, metrics and the manual's examples on a cluster" e2e/cli/client_test.py LABELS e2e asan TIMEOUT 500)
+muster_pytest("cli: responses, command output and metrics match their recordings" e2e/api/recorded_output_test.py TIMEOUT 500)
+muster_pytest("runbook: the first command of each section shows the cause" e2e/docs/runbook_test.py)
+muster_pytest("manual: the sample output matches a cluster" e2e/docs/manual_test.py TIMEOUT 900)

@@ -11,11 +11,11 @@ muster_test(cluster_exclusions_test LABEL unit
   SOURCES unit/cluster/drain_test.cpp unit/cluster/start_times_test.cpp unit/cluster/succession_test.cpp
     unit/cluster/unwanted_tasks_test.cpp
   DEPENDS muster::cluster::core)
-muster_pytest("stateful apps: a replaced instance does not come back" e2e/stateful_test.py TIMED)
-muster_pytest("task identity: other schedulers, and tasks that Marathon no longer wants" e2e/task_identity_test.py)
+muster_pytest("stateful apps: a replaced instance does not come back" e2e/cluster/stateful_test.py TIMED)
+muster_pytest("task identity: other schedulers, and tasks that Marathon no longer wants" e2e/cluster/task_identity_test.py)
 muster_test(cluster_provenance_test LABEL unit SOURCES unit/cluster/provenance_test.cpp DEPENDS muster::cluster::core)
-muster_pytest("provenance: old state and other clusters do not spread" e2e/provenance_test.py TIMEOUT 600)
-muster_pytest("drain: a drained task gets no connections on any node" e2e/drain_test.py)
+muster_pytest("provenance: old state and other clusters do not spread" e2e/cluster/provenance_test.py TIMEOUT 600)
+muster_pytest("drain: a drained task gets no connections on any node" e2e/cluster/drain_test.py)
 
 muster_test(cluster_sim_test LABEL sim
   SOURCES sim/agents_sim_test.cpp sim/churn_sim_test.cpp sim/streamed_master.cpp sim/subnets_sim_test.cpp sim/whole_sim_test.cpp
@@ -24,13 +24,13 @@ muster_test(cluster_sim_test LABEL sim
 
 muster_fuzzer(record_fuzz muster::cluster::core)
 
-muster_pytest("static VIPs: services outside Mesos are balanced" e2e/external_test.py TIMEOUT 600)
-muster_pytest("static VIPs: conflicting and unauthorized declarations are reported" e2e/declared_test.py)
-muster_pytest("static VIPs: reloads, host names and validation" e2e/static_reload_test.py)
-muster_pytest("static VIPs: changes apply while nodes and the master are down" e2e/static_failover_test.py)
-muster_pytest("static VIPs: 20,000 idle backends use under 1 % of a core" e2e/static_idle_test.py LABELS long)
-muster_pytest("a publisher without a master does not confirm the state" e2e/state_age_test.py)
-muster_pytest("VIP labels cannot claim the cluster's own addresses" e2e/reserved_addresses_test.py)
+muster_pytest("static VIPs: services outside Mesos are balanced" e2e/static_vips/external_test.py TIMEOUT 600)
+muster_pytest("static VIPs: conflicting and unauthorized declarations are reported" e2e/static_vips/declared_test.py)
+muster_pytest("static VIPs: reloads, host names and validation" e2e/static_vips/static_reload_test.py)
+muster_pytest("static VIPs: changes apply while nodes and the master are down" e2e/static_vips/static_failover_test.py)
+muster_pytest("static VIPs: 20,000 idle backends use under 1 % of a core" e2e/static_vips/static_idle_test.py LABELS long)
+muster_pytest("a publisher without a master does not confirm the state" e2e/cluster/state_age_test.py)
+muster_pytest("VIP labels cannot claim the cluster's own addresses" e2e/cluster/reserved_addresses_test.py)
 
 add_executable(cluster_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/cluster_bench.cpp)
 target_link_libraries(cluster_bench PRIVATE muster_options muster::allocator muster::cluster::core)

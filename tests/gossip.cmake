@@ -20,9 +20,9 @@ muster_fuzzer(gossip_message_fuzz muster::gossip::core)
 muster_fuzzer(gossip_sync_fuzz muster::gossip::core)
 muster_fuzzer(gossip_link_fuzz muster_gossip_sim)
 
-muster_pytest("gossip: node failures, publisher takeovers and a node with the wrong key" e2e/gossip_test.py
+muster_pytest("gossip: node failures, publisher takeovers and a node with the wrong key" e2e/cluster/gossip_test.py
   LABELS e2e asan TIMEOUT 500)
-muster_pytest("gossip: cloned nodes, unset addresses, absent nodes and closed ports" e2e/identity_test.py TIMEOUT 500)
+muster_pytest("gossip: cloned nodes, unset addresses, absent nodes and closed ports" e2e/cluster/identity_test.py TIMEOUT 500)
 
 # Built on demand and not run by CTest, because it takes minutes with 1,000 nodes.
 add_executable(gossip_sim_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/gossip_sim_bench.cpp)

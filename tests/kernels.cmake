@@ -19,13 +19,13 @@ set(pytest "'${Python3_EXECUTABLE}' -m pytest")
 set(ipvs "MUSTER_LB_DRIVER=ipvs")
 set(ipvs_iptables "MUSTER_LB_DRIVER=ipvs MUSTER_LB_GUARD=iptables")
 
-muster_pytest("kernels: every feature carries traffic on this machine's kernel" e2e/every_feature_test.py TIMEOUT 500)
+muster_pytest("kernels: every feature carries traffic on this machine's kernel" e2e/daemon/every_feature_test.py TIMEOUT 500)
 
 # In CI. Linux 5.10 has the most features as modules.
 muster_vm_test("every feature carries traffic, and missing features are named" debian11 vm
-  "${pytest} vm/missing_features_test.py e2e/every_feature_test.py")
+  "${pytest} vm/missing_features_test.py e2e/daemon/every_feature_test.py")
 foreach(kernel debian12 debian13)
-  muster_vm_test("every feature carries traffic" ${kernel} vm "${pytest} e2e/every_feature_test.py")
+  muster_vm_test("every feature carries traffic" ${kernel} vm "${pytest} e2e/daemon/every_feature_test.py")
 endforeach()
 
 # The main scenarios, and every scenario that needs IPVS.
@@ -34,15 +34,16 @@ set(ipvs_scenarios "*ipvs*,*IPVS*,from*one*driver*,auto*takes*,what*the*kernel*r
 muster_vm_test("ipvs, main scenarios" debian12 vm "${ipvs} MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},${ipvs_scenarios}'")
 muster_vm_test("ipvs with ipset and iptables, main scenarios" debian12 vm
   "${ipvs_iptables} MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},iptables*guard*'" -x nf_tables)
-muster_vm_test("ipvs, outside clients reach announced VIPs" debian12 vm "${ipvs} ${pytest} e2e/lb_outside_test.py")
-muster_vm_test("ipvs, the example of network policy" debian12 vm "${ipvs} ${pytest} -k 'not ingress' e2e/policy_example_test.py")
+muster_vm_test("ipvs, outside clients reach announced VIPs" debian12 vm "${ipvs} ${pytest} e2e/routing/lb_outside_test.py")
+muster_vm_test("ipvs, the example of network policy" debian12 vm "${ipvs} ${pytest} -k 'not ingress' e2e/policy/policy_example_test.py")
 
 # In the stage kernels. The excluded scenarios measure speed, which emulation distorts.
 set(all_scenarios "-tce=*ten*thousand*,fifty*namespaces*")
 set(without_bpf "${all_scenarios},on*bpf*,bpf*and*nft*")
-set(tests_with_a_driver "e2e/every_feature_test.py e2e/lb_outside_test.py e2e/policy_example_test.py")
-set(network_tests bgp_vips cni cni_spec container_dns network network_adopt network_bgp network_changes network_direct network_firewall
-  network_guard network_health network_running own_address policy policy_model saved_ruleset)
+set(tests_with_a_driver "e2e/daemon/every_feature_test.py e2e/routing/lb_outside_test.py e2e/policy/policy_example_test.py")
+set(network_tests network/cni network/cni_spec network/container_dns network/network network/network_adopt network/network_changes
+  network/network_firewall network/network_guard network/network_health network/network_running network/own_address network/saved_ruleset
+  policy/policy policy/policy_model routing/bgp_vips routing/network_bgp routing/network_direct)
 foreach(kernel ${kernels})
   set(drivers nft ipvs)
   if(MUSTER_BPF AND NOT kernel STREQUAL debian11)  # it needs Linux 5.14
@@ -57,7 +58,7 @@ foreach(kernel ${kernels})
     muster_vm_test("${driver}, overlay, policy and outside clients" ${kernel} "vm;long" "MUSTER_LB_DRIVER=${driver} ${pytest} ${tests_with_a_driver}")
     if(NOT driver STREQUAL bpf)  # the matrix has no cgroup for it
       muster_vm_test("${driver}, the policy matrix" ${kernel} "vm;long"
-        "MUSTER_LB_DRIVER=${driver} POLICY_MATRIX=all ${pytest} -k 'not trace' e2e/policy_matrix_test.py")
+        "MUSTER_LB_DRIVER=${driver} POLICY_MATRIX=all ${pytest} -k 'not trace' e2e/policy/policy_matrix_test.py")
     endif()
   endforeach()
   muster_vm_test("ipvs with ipset and iptables, all scenarios" ${kernel} "vm;long"
@@ -65,9 +66,9 @@ foreach(kernel ${kernels})
   list(TRANSFORM network_tests REPLACE "(.+)" "e2e/\\1_test.py" OUTPUT_VARIABLE files)
   list(JOIN files " " files)
   muster_vm_test("loopback DNS with a full conntrack table" ${kernel} "vm;long"
-    "echo 256 >/proc/sys/net/netfilter/nf_conntrack_max && ${pytest} e2e/dns_conntrack_test.py")
+    "echo 256 >/proc/sys/net/netfilter/nf_conntrack_max && ${pytest} e2e/dns/dns_conntrack_test.py")
   muster_vm_test("damaged kernel objects are repaired" ${kernel} "vm;long"
-    "MUSTER_DAMAGES=12 ${pytest} -k 'own_objects or edited or notrack_in_output or drop_in_forward or unreachable_backends' e2e/damage_test.py")
+    "MUSTER_DAMAGES=12 ${pytest} -k 'own_objects or edited or notrack_in_output or drop_in_forward or unreachable_backends' e2e/daemon/damage_test.py")
   muster_vm_test("all network tests" ${kernel} "vm;long" "${pytest} ${files}")
 endforeach()
 foreach(kernel debian12 debian13)

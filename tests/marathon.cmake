@@ -10,11 +10,11 @@ muster_test(marathon_recordings_test LABEL unit SOURCES unit/marathon/recordings
 muster_fuzzer(marathon_events_fuzz muster::marathon::core)
 muster_fuzzer(marathon_apps_fuzz muster::marathon::core)
 
-muster_pytest("marathon: health check results apply on every node" e2e/marathon_test.py TIMEOUT 600)
-muster_pytest("marathon: new tasks wait for readiness checks on every node" e2e/marathon_readiness_test.py)
-muster_pytest("marathon: muster wait, filters and a slow Marathon behind a proxy" e2e/marathon_wait_test.py TIMED)
-muster_pytest("marathon: requests and events pass through nginx" e2e/marathon_proxy_test.py LABELS long)
-muster_pytest("marathon: each of several Marathons has its own reachability" e2e/several_marathons_test.py)
+muster_pytest("marathon: health check results apply on every node" e2e/marathon/marathon_test.py TIMEOUT 600)
+muster_pytest("marathon: new tasks wait for readiness checks on every node" e2e/marathon/marathon_readiness_test.py)
+muster_pytest("marathon: muster wait, filters and a slow Marathon behind a proxy" e2e/marathon/marathon_wait_test.py TIMED)
+muster_pytest("marathon: requests and events pass through nginx" e2e/marathon/marathon_proxy_test.py LABELS long)
+muster_pytest("marathon: each of several Marathons has its own reachability" e2e/marathon/several_marathons_test.py)
 
 # The linker replaces the clocks of every program that links this library.
 add_library(muster_virtual_time OBJECT support/virtual_time.cpp)

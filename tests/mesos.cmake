@@ -17,12 +17,12 @@ target_link_libraries(mesos_zookeeper_test PRIVATE muster_test_main muster_optio
 add_test(NAME "mesos: masters are found in a real ZooKeeper" COMMAND mesos_zookeeper_test)
 set_tests_properties("mesos: masters are found in a real ZooKeeper" PROPERTIES LABELS "mesos;long" TIMEOUT 300 SKIP_RETURN_CODE 77)
 
-muster_pytest("mesos: no backend is lost to master failovers or corrupt responses" e2e/mesos_test.py LABELS e2e asan TIMEOUT 400)
-muster_pytest("mesos: a frozen or disconnected leader is replaced" e2e/silent_master_test.py SELECT "not slow" LABELS e2e asan TIMED)
-muster_pytest("mesos: dead streams, partitions, proxies and slow masters" e2e/silent_master_test.py SELECT slow LABELS long TIMEOUT 900)
-muster_pytest("mesos: tasks from local agents reach all nodes, with or without a master" e2e/agent_test.py TIMEOUT 600)
+muster_pytest("mesos: no backend is lost to master failovers or corrupt responses" e2e/mesos/mesos_test.py LABELS e2e asan TIMEOUT 400)
+muster_pytest("mesos: a frozen or disconnected leader is replaced" e2e/mesos/silent_master_test.py SELECT "not slow" LABELS e2e asan TIMED)
+muster_pytest("mesos: dead streams, partitions, proxies and slow masters" e2e/mesos/silent_master_test.py SELECT slow LABELS long TIMEOUT 900)
+muster_pytest("mesos: tasks from local agents reach all nodes, with or without a master" e2e/mesos/agent_test.py TIMEOUT 600)
 
-muster_pytest("mesos: pods and tasks without DiscoveryInfo are served" e2e/task_forms_test.py)
+muster_pytest("mesos: pods and tasks without DiscoveryInfo are served" e2e/mesos/task_forms_test.py)
 
 muster_fuzzer(zk_fuzz muster::mesos::core)
 muster_fuzzer(recordio_fuzz muster::mesos::core)

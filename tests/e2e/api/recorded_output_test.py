@@ -18,7 +18,7 @@ from testkit.certificates import self_signed
 from testkit.cluster import Cluster, app
 from testkit.haproxy import EDGE_CONFIG, SOCKETS, haproxy
 
-GOLDEN = pathlib.Path(__file__).resolve().parents[1] / "golden"
+GOLDEN = pathlib.Path(__file__).resolve().parents[2] / "golden"
 UPDATE = os.environ.get("MUSTER_UPDATE_GOLDEN") == "1"
 SETTLE_SECONDS = 40  # before a new recording; longer than the daemon waits before it reports a problem
 CONFIG_FILE, CERTIFICATES = "/run/muster-dev/muster.toml", "/run/muster-dev/certs"
