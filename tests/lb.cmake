@@ -93,10 +93,10 @@ foreach(case docker docker-ipv6 docker-legacy docker-network firewalld firewalld
   muster_script_test("firewalls: ${case} coexists with muster" LABELS long TIMEOUT 600
     COMMAND firewalls/firewalls_test.py ${muster} ${PROJECT_SOURCE_DIR}/build/firewalls ${case})
 endforeach()
-muster_pytest("docker: names, VIPs and the overlay on two nodes" firewalls/docker_test.py SELECT "native and not long" LABELS docker TIMEOUT 600)
-muster_pytest("docker: restarts under load, and problems" firewalls/docker_test.py SELECT "native and long" LABELS long TIMEOUT 900)
+muster_pytest("docker: names, VIPs and the overlay on two nodes" docker/docker_test.py SELECT "native and not long" LABELS docker TIMEOUT 600)
+muster_pytest("docker: restarts under load, and problems" docker/docker_test.py SELECT "native and long" LABELS long TIMEOUT 900)
 foreach(selection trixie sid upgrade)
-  muster_pytest("docker: newer engines (${selection})" firewalls/docker_test.py SELECT ${selection} LABELS long TIMEOUT 1200)
+  muster_pytest("docker: newer engines (${selection})" docker/docker_test.py SELECT ${selection} LABELS long TIMEOUT 1200)
 endforeach()
 
 # For bench/run lb.

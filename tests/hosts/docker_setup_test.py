@@ -1,4 +1,4 @@
-"""`muster docker install` with the package's units. Stubs replace Docker; firewalls/docker_test.py has real engines."""
+"""`muster docker install` with the package's units. Stubs replace Docker; docker/docker_test.py has real engines."""
 
 import json
 import re

@@ -1,6 +1,6 @@
 """Real Docker engines on the nodes of an Overlay. Each has private mount and PID namespaces, and so its own settings, data and socket.
 
-The engines are unpacked Debian packages, which are never installed: see tests/firewalls/unpack-docker.
+The engines are unpacked Debian packages, which are never installed: see tests/docker/unpack-docker.
 """
 
 import contextlib
@@ -32,7 +32,7 @@ def engine_path(suite: str) -> str:
     base = SOURCE / "build/firewalls"
     directory = base if suite == "native" else SOURCE / f"build/docker-{suite}"
     if not (directory / "usr/sbin/dockerd").exists() or not (base / "usr/sbin/runc").exists():
-        skip(f"Docker is not unpacked: run tests/firewalls/unpack-docker {suite}")
+        skip(f"Docker is not unpacked: run tests/docker/unpack-docker {suite}")
     return ":".join(f"{root}/usr/{name}" for root in (directory, base, "") for name in ("sbin", "bin"))
 
 

@@ -57,7 +57,7 @@ upstreams = []
 """
 # Keys that exist only for moments or need a larger setup. Every other documented key must appear in a response.
 RARE_KEYS = {f"VipSummary.backend.{flag}" for flag in ("ejected", "starting", "standby", "pending", "last_resort")}
-RARE_KEYS.add("Backend.host_endpoint")  # see firewalls/docker_test.py
+RARE_KEYS.add("Backend.host_endpoint")  # see docker/docker_test.py
 RARE_KEYS |= {f"Networks.restart.{key}" for key in ("address", "container", "reachable")}  # see network_changes_test.py
 
 
