@@ -95,7 +95,7 @@ struct Overrides {
   static Overrides from_environment(std::vector<std::string> set = {});
 };
 
-/// The daemon's configuration, including defaults. docs/configuration.md describes the keys.
+/// The daemon's configuration, including defaults. See docs/reference/configuration.md.
 ///
 /// A section extends its feature's option struct with the keys that only the daemon uses. Secrets
 /// and facts about the host are missing; config/startup.hpp adds them.
@@ -258,7 +258,7 @@ struct OptionHelp {
 /// Returns all keys, section by section.
 std::vector<OptionHelp> config_options();
 
-/// Returns the table of keys in docs/configuration.md.
+/// Returns the table of keys in docs/reference/configuration.md.
 std::string config_reference();
 
 /// Returns the effective configuration as a valid file, with the defaults as comments and without

@@ -5,9 +5,10 @@
 namespace muster::config {
 
 void read_docker(Section docker, Config::Docker& out, Config::Dns& dns) {
-  docker.boolean("enabled", out.enabled,
-                 {"Serve [Docker containers](docker.md): enables hairpin mode on their bridge "
-                  "ports, and makes `lb.forward_accept` default to `true`"});
+  docker.boolean(
+      "enabled", out.enabled,
+      {"Serve [Docker containers](../guides/docker.md): enables hairpin mode on their bridge "
+       "ports, and makes `lb.forward_accept` default to `true`"});
   docker.one_text("dns_address", "an address of this node like \"172.17.0.1\"",
                   {"With `docker.enabled`, an additional DNS listen address (port 53), which "
                    "Docker gives to its containers",

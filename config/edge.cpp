@@ -45,7 +45,7 @@ void read_reserved_ports(Section& edge, edge::MainSettings& out) {
 
 void read_domains(Section& edge, edge::ReservedDomains& out) {
   edge.map("domains",
-           {"[Domains that only one Marathon group may use](edge.md#reserved-domains): "
+           {"[Domains that only one Marathon group may use](../guides/edge.md#reserved-domains): "
             "`\"example.org\" = \"/shop\"`",
             "none"},
            [&](Section& domains, const std::string& key) {
@@ -141,14 +141,15 @@ void record_ingress_listeners(Section& edge, const Config::Edge& config) {
 
 void read_edge(Section edge, bool present, Config::Edge& out) {
   out.enabled = present;
-  edge.each_text("groups", "HAPROXY_GROUP values or \"*\"",
-                 {"`HAPROXY_GROUP` values of the apps that this node's [ingress](edge.md) serves. "
-                  "`\"*\"`: all labeled apps",
-                  "none (required in `[edge]`)"},
-                 [&](const std::string& text) {
-                   if (!text.empty()) out.scope.groups.push_back(text);
-                   return !text.empty();
-                 });
+  edge.each_text(
+      "groups", "HAPROXY_GROUP values or \"*\"",
+      {"`HAPROXY_GROUP` values of the apps that this node's [ingress](../guides/edge.md) serves. "
+       "`\"*\"`: all labeled apps",
+       "none (required in `[edge]`)"},
+      [&](const std::string& text) {
+        if (!text.empty()) out.scope.groups.push_back(text);
+        return !text.empty();
+      });
   edge.boolean("strict", out.scope.strict,
                {"Serve only ports with `HAPROXY_{n}_ENABLED`, like marathon-lb's `--strict-mode`"});
   edge.boolean(
@@ -156,10 +157,10 @@ void read_edge(Section edge, bool present, Config::Edge& out) {
       {"With the group `\"*\"`, also open the service ports of Marathon apps without labels"});
   read_domains(edge, out.scope.domains);
   out.scope.empty_app_timeout = std::chrono::minutes{5};  // Marathon's longest launch delay
-  edge.duration("empty_app_timeout", Duration{0}, std::chrono::hours{24},
-                out.scope.empty_app_timeout,
-                {"How long an app [keeps its routes](edge.md#route-lifetime) after its last task, "
-                 "unless Marathon reports the app"});
+  edge.duration(
+      "empty_app_timeout", Duration{0}, std::chrono::hours{24}, out.scope.empty_app_timeout,
+      {"How long an app [keeps its routes](../guides/edge.md#route-lifetime) after its last task, "
+       "unless Marathon reports the app"});
   edge.boolean("unfiltered_passthrough", out.settings.unfiltered_passthrough,
                {"Serve TLS passthrough apps even if `http.cfg` has access rules that cannot apply "
                 "to them"});

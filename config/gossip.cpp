@@ -15,7 +15,7 @@ constexpr std::size_t kMaxPublishers = 1024;  // allows one per node in a large 
 void read_publishers(Section& gossip, Config::Gossip& out) {
   gossip.each_text("publishers", "public keys of 64 hexadecimal digits (from `muster keys public`)",
                    {"Public keys of the nodes that may publish. Must match on all nodes. See "
-                    "[gossip](gossip.md)",
+                    "[gossip](../guides/gossip.md)",
                     "none (any node may publish)"},
                    [&](std::string text) {
                      const bool valid =

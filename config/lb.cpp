@@ -30,8 +30,8 @@ void reject_range_host_bits(const Section& section, std::string_view key, const 
 
 void read_vip_ranges(Section& lb, Config::Lb& out) {
   lb.text("vip_range_v4", out.vip_range_v4,
-          {"Address range of named [VIPs](vips.md). Must be otherwise unused and match on all "
-           "nodes, even with `enabled = false`"});
+          {"Address range of named [VIPs](../guides/vips.md). Must be otherwise unused and match "
+           "on all nodes, even with `enabled = false`"});
   reject_range_host_bits(lb, "vip_range_v4", out.vip_range_v4, "11.0.0.0/8");
   if (!is_vip_range(out.vip_range_v4, Family::v4)) {
     lb.fail("vip_range_v4", "an IPv4 network from /8 to /28 like \"11.0.0.0/8\"");
@@ -45,15 +45,15 @@ void read_vip_ranges(Section& lb, Config::Lb& out) {
 
 void read_outside_clients(Section& lb, Config::Lb& out) {
   constexpr std::size_t kMaxClientRanges = 64;
-  lb.each_text("outside",
-               "at most 64 addresses or networks like \"192.0.2.0/24\", without host bits",
-               {"Clients [outside the cluster](routing.md#vips-for-outside-clients) whose "
-                "connections to VIPs are masqueraded"},
-               [&](const std::string& text) {
-                 const auto range = Prefix::parse(text);
-                 if (range) out.outside.push_back(*range);
-                 return range && out.outside.size() <= kMaxClientRanges;
-               });
+  lb.each_text(
+      "outside", "at most 64 addresses or networks like \"192.0.2.0/24\", without host bits",
+      {"Clients [outside the cluster](../guides/routing.md#vips-for-outside-clients) whose "
+       "connections to VIPs are masqueraded"},
+      [&](const std::string& text) {
+        const auto range = Prefix::parse(text);
+        if (range) out.outside.push_back(*range);
+        return range && out.outside.size() <= kMaxClientRanges;
+      });
 }
 
 void read_namespaces(Section& lb, Config::Lb& out) {
@@ -74,8 +74,9 @@ void read_namespaces(Section& lb, Config::Lb& out) {
 }  // namespace
 
 void read_lb(Section lb, Config::Lb& out) {
-  lb.boolean("enabled", out.enabled,
-             {"Enable load balancing. `false` is a dry run for [migration](migration.md)"});
+  lb.boolean(
+      "enabled", out.enabled,
+      {"Enable load balancing. `false` is a dry run for [migration](../guides/migration.md)"});
   read_vip_ranges(lb, out);
   lb.choice(
       "driver", {"auto", "ipvs", "nft", "bpf"}, out.driver,

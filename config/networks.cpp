@@ -133,33 +133,33 @@ std::vector<UsedRange> used_ranges(const Config& config) {
 }  // namespace
 
 void read_networks(Section& root, Config::Networks& out) {
-  root.map("network",
-           {"[Overlay networks](networks.md): one `[network.NAME]` each, with `subnet` and "
-            "optional `subnet6`, `docker`, `allow_from`, `no_masquerade` and `dns_search`. "
-            "`port` (64000) is the tunnel's UDP port; `direct` (`\"off\"`) enables [direct "
-            "routes](routing.md); `adopt` is "
-            "the DC/OS overlay state URL",
-            {},
-            true},
-           [&out](Section& items, const std::string& name) {
-             if (name == "port") {
-               items.integer("port", 1, 65535, out.port, {""});
-             } else if (name == "direct" && !items.has_table(name)) {  // a table is a network
-               items.choice("direct", {"off", "segment", "routed"}, out.direct, {""});
-             } else if (name == "adopt") {
-               items.one_text("adopt",
-                              "a URL like \"http://leader.mesos:5050/overlay-master/state\"", {""},
-                              [&out](const std::string& text) {
-                                out.adopt = text;
-                                return is_overlay_state(text);
-                              });
-               if (const auto url = http::Url::parse_with_path(out.adopt)) {
-                 items.add_peer("adopt", Peer::Kind::dcos_overlay, url->host, url->port);
-               }
-             } else {
-               read_network(items.table(name), items, name, out);
-             }
-           });
+  root.map(
+      "network",
+      {"[Overlay networks](../guides/networks.md): one `[network.NAME]` each, with `subnet` and "
+       "optional `subnet6`, `docker`, `allow_from`, `no_masquerade` and `dns_search`. "
+       "`port` (64000) is the tunnel's UDP port; `direct` (`\"off\"`) enables [direct "
+       "routes](../guides/routing.md); `adopt` is "
+       "the DC/OS overlay state URL",
+       {},
+       true},
+      [&out](Section& items, const std::string& name) {
+        if (name == "port") {
+          items.integer("port", 1, 65535, out.port, {""});
+        } else if (name == "direct" && !items.has_table(name)) {  // a table is a network
+          items.choice("direct", {"off", "segment", "routed"}, out.direct, {""});
+        } else if (name == "adopt") {
+          items.one_text("adopt", "a URL like \"http://leader.mesos:5050/overlay-master/state\"",
+                         {""}, [&out](const std::string& text) {
+                           out.adopt = text;
+                           return is_overlay_state(text);
+                         });
+          if (const auto url = http::Url::parse_with_path(out.adopt)) {
+            items.add_peer("adopt", Peer::Kind::dcos_overlay, url->host, url->port);
+          }
+        } else {
+          read_network(items.table(name), items, name, out);
+        }
+      });
 }
 
 void check_networks(const Config& config, std::string_view file) {

@@ -6,9 +6,9 @@
 namespace muster::config {
 
 void read_policy(Section policy, Config::Policy& out) {
-  policy.choice(
-      "mode", {"off", "audit", "enforce"}, out.mode,
-      {.meaning = "[Network policy](policy.md): `off`, `audit` or `enforce`", .live = true});
+  policy.choice("mode", {"off", "audit", "enforce"}, out.mode,
+                {.meaning = "[Network policy](../guides/policy.md): `off`, `audit` or `enforce`",
+                 .live = true});
   policy.each_text(
       "always", "addresses or networks without host bits, like \"10.0.0.0/29\"",
       {.meaning = "Sources that may connect to every container", .fallback = "none", .live = true},
@@ -20,22 +20,23 @@ void read_policy(Section policy, Config::Policy& out) {
   if (out.always.size() > network::kMaxRanges) {
     policy.refuse("always", "expected at most " + std::to_string(network::kMaxRanges) + " ranges");
   }
-  policy.boolean("default_deny", out.default_deny,
-                 {.meaning = "Also [close containers](policy.md#default-deny) that have no group",
-                  .live = true});
-  policy.each_text(
-      "egress_deny",
-      "a network or @nodes with an optional port and exempt groups, like "
-      "\"10.0.0.0/29:8080 except ops, ci\", in at most 500 bytes and without "
-      "IPv4-mapped addresses",
-      {.meaning = "[Destinations](policy.md#blocking-egress) that overlay containers may not reach",
-       .fallback = "none",
-       .live = true},
-      [&out](const std::string& text) {
-        const bool is_valid = !network::parse_egress_entry(text).empty();
-        if (is_valid) out.egress_deny.push_back(text);
-        return is_valid;
-      });
+  policy.boolean(
+      "default_deny", out.default_deny,
+      {.meaning = "Also [close containers](../guides/policy.md#default-deny) that have no group",
+       .live = true});
+  policy.each_text("egress_deny",
+                   "a network or @nodes with an optional port and exempt groups, like "
+                   "\"10.0.0.0/29:8080 except ops, ci\", in at most 500 bytes and without "
+                   "IPv4-mapped addresses",
+                   {.meaning = "[Destinations](../guides/policy.md#blocking-egress) that overlay "
+                               "containers may not reach",
+                    .fallback = "none",
+                    .live = true},
+                   [&out](const std::string& text) {
+                     const bool is_valid = !network::parse_egress_entry(text).empty();
+                     if (is_valid) out.egress_deny.push_back(text);
+                     return is_valid;
+                   });
   if (out.egress_deny.size() > network::kMaxRanges) {
     policy.refuse("egress_deny",
                   "expected at most " + std::to_string(network::kMaxRanges) + " blocks");

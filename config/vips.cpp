@@ -124,20 +124,21 @@ ExternalVip read_vip(Section& vip) {
 
 void read_vips(Section& root, std::vector<ExternalVip>& out) {
   std::set<VipLabel> declared;
-  root.tables("vip",
-              {"[Static VIPs](vips.md) for services outside Mesos: one `[[vip]]` each, with "
-               "`name`, `backends` and optional `protocol` and `policy`",
-               {},
-               true},
-              [&](Section& vip) {
-                ExternalVip next = read_vip(vip);
-                VipLabel plain = next.vip;
-                plain.policy = {};
-                if (!declared.insert(plain).second) vip.refuse("this VIP is declared twice");
-                if (out.size() >= kMaxVips)
-                  vip.refuse("too many static VIPs; a node can declare at most 1000");
-                out.push_back(std::move(next));
-              });
+  root.tables(
+      "vip",
+      {"[Static VIPs](../guides/vips.md) for services outside Mesos: one `[[vip]]` each, with "
+       "`name`, `backends` and optional `protocol` and `policy`",
+       {},
+       true},
+      [&](Section& vip) {
+        ExternalVip next = read_vip(vip);
+        VipLabel plain = next.vip;
+        plain.policy = {};
+        if (!declared.insert(plain).second) vip.refuse("this VIP is declared twice");
+        if (out.size() >= kMaxVips)
+          vip.refuse("too many static VIPs; a node can declare at most 1000");
+        out.push_back(std::move(next));
+      });
 }
 
 void check_vips(const Config& config, std::string_view file) {

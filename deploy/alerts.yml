@@ -5,14 +5,14 @@
 #     - job_name: muster
 #       static_configs: [{targets: ["node1:61421", "node2:61421"]}]
 #
-# metrics.listen and metrics.allowed_hosts must allow access from Prometheus (see docs/metrics.md).
+# metrics.listen and metrics.allowed_hosts must allow access from Prometheus (see docs/reference/metrics.md).
 # Cluster-wide alerts fire once, and node alerts fire once per node. To combine node alerts into one notification,
 # set `group_by: [alertname, job]` in the Alertmanager route. Most rules use muster_problem, which reports the same
 # problems as `muster status` and the status page.
 #
 # Each description gives the first step. `runbook` is the section of the runbook, and `runbook_url` opens that
 # section on a reachable daemon. `__panelId__` is the alert's panel in grafana-dashboard.json.
-# docs/alerts.md lists the rules.
+# docs/reference/alerts.md lists the rules.
 groups:
   - name: muster
     rules:

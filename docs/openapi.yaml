@@ -4,7 +4,7 @@ info:
   title: muster HTTP API
   version: "1"
   description: |
-    The read-only HTTP API of the muster daemon. See api.md for usage and compatibility.
+    The read-only HTTP API of the muster daemon. See reference/api.md for usage and compatibility.
     Every route accepts HEAD as well as GET. Later versions may add keys and enumerated values.
     Keys that end in `_seconds` are durations in seconds.
 servers:
@@ -62,7 +62,7 @@ paths:
       summary: Read Prometheus metrics
       responses:
         "200":
-          description: Metrics in the Prometheus text format; see metrics.md.
+          description: Metrics in the Prometheus text format; see reference/metrics.md.
           content:
             text/plain:
               schema: {type: string}
@@ -1045,7 +1045,7 @@ components:
             required: [path, result, detail, age_seconds]
             properties:
               path:
-                description: Tested path, explained in self-test.md.
+                description: Tested path, explained in reference/self-test.md.
                 type: string
                 enum: [host_vip, container_vip, backends, dns, ingress]
               result:
@@ -2521,7 +2521,7 @@ components:
                           type: string
                           enum: [direct, tunnel]
                         reason:
-                          description: Why this path is in use; see docs/routing.md.
+                          description: Why this path is in use; see docs/guides/routing.md.
                           type: string
                           enum: [verified, probing, no_response, other_segment, no_route, blocked_locally, not_offered, unsupported, daemon_down]
                         detail:

@@ -54,7 +54,7 @@ constexpr Option kOptions[] = {
      "not needed: an invalid label affects only the app that has it"},
     {"max-backoff", 0, Arity::value, "not needed"},
     {"dry", 'd', Arity::nothing, "no equivalent: `muster edge` shows the active routes"},
-    {"longhelp", 0, Arity::nothing, "no equivalent: see docs/edge.md"},
+    {"longhelp", 0, Arity::nothing, "no equivalent: see docs/guides/edge.md"},
     {"syslog-socket", 0, Arity::value, kLog},
     {"log-format", 0, Arity::value, kLog},
     {"log-level", 0, Arity::value, kLog},

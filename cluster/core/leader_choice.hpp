@@ -19,7 +19,7 @@ struct LeaderOptions {
 };
 
 /// Decides which leading Mesos master this node names, and so whose state it carries. Nothing here
-/// survives a restart. docs/gossip.md has the rules, and docs/adr/025-provenance.md the reasons.
+/// survives a restart. cluster/README.md has the rules, and docs/adr/025-provenance.md the reasons.
 class LeaderChoice {
  public:
   /// A disagreement that lasts this long is not a failover.

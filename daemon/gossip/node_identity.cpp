@@ -30,7 +30,7 @@ void NodeIdentity::set_epoch(std::uint32_t epoch) {
     spdlog::error(
         "gossip: other nodes will ignore this node: a forged message exhausted the epoch counter "
         "of its ID; restart the daemon to get a new ID. The gossip key may be compromised; see "
-        "docs/threat-model.md");
+        "docs/reference/threat-model.md");
   }
   store();
 }

@@ -43,8 +43,8 @@ function(muster_gzip name from)
 endfunction()
 set(manual ${CMAKE_CURRENT_BINARY_DIR}/muster.toml.5)
 add_custom_command(OUTPUT ${manual}
-  COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/manual.py ${PROJECT_SOURCE_DIR}/docs/configuration.md > ${manual}
-  DEPENDS manual.py ${PROJECT_SOURCE_DIR}/docs/configuration.md VERBATIM)
+  COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/manual.py ${PROJECT_SOURCE_DIR}/docs/reference/configuration.md > ${manual}
+  DEPENDS manual.py ${PROJECT_SOURCE_DIR}/docs/reference/configuration.md VERBATIM)
 muster_gzip(muster.1 ${CMAKE_CURRENT_SOURCE_DIR}/muster.1)
 muster_gzip(muster.toml.5 ${manual})
 muster_gzip(changelog ${CMAKE_CURRENT_BINARY_DIR}/changelog)
@@ -82,9 +82,10 @@ install(FILES completion.bash DESTINATION share/bash-completion/completions RENA
 install(FILES completion.zsh DESTINATION share/zsh/vendor-completions RENAME _muster COMPONENT server)
 install(FILES completion.fish DESTINATION share/fish/vendor_completions.d RENAME muster.fish COMPONENT server)
 # The manual is installed as text, so that on-call operators can read it on the affected node.
-file(GLOB manuals CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/docs/*.md)
-install(FILES ${manuals} ${PROJECT_SOURCE_DIR}/docs/openapi.yaml ${PROJECT_SOURCE_DIR}/docs/performance.svg
-  DESTINATION share/doc/muster COMPONENT server)
+install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs/ DESTINATION share/doc/muster COMPONENT server
+  PATTERN adr EXCLUDE PATTERN *.png EXCLUDE)
+# Earlier releases installed the chart at this path.
+install(FILES ${PROJECT_SOURCE_DIR}/docs/reference/performance.svg DESTINATION share/doc/muster COMPONENT server)
 install(FILES example.toml DESTINATION share/doc/muster/examples RENAME muster.toml COMPONENT server)
 install(FILES bpf.conf ../grafana-dashboard.json ../alerts.yml DESTINATION share/doc/muster/examples COMPONENT server)
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Generates the CLI reference from the help of a muster binary: cli_reference.py MUSTER > docs/cli.md"""
+"""Generates the CLI reference from the help of a muster binary: cli_reference.py MUSTER > docs/reference/cli.md"""
 
 import collections
 import dataclasses
@@ -73,7 +73,7 @@ def render_command(name: str, page: Page, shared: list[Entry]) -> list[str]:
 
 
 def render(muster: str) -> str:
-    """Returns the contents of docs/cli.md."""
+    """Returns the contents of docs/reference/cli.md."""
     main_page = read_page(muster)
     groups = command_groups(main_page)
     pages = {name: read_page(muster, name) for names in groups.values() for name in names}

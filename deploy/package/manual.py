@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Generates muster.toml(5) from the table of keys in docs/configuration.md: manual.py FILE >muster.toml.5"""
+"""Generates muster.toml(5) from the table of keys in docs/reference/configuration.md: manual.py FILE >muster.toml.5"""
 
 import pathlib
 import re

@@ -151,7 +151,7 @@ ApiResponse not_found_response(const std::string& id, bool is_pod) {
 
 ApiResponse unsupported_response(int status, const std::string& feature) {
   return message_response(status, "muster-dev's Marathon does not support " + feature +
-                                      "; see docs/development-cluster.md");
+                                      "; see docs/guides/development-cluster.md");
 }
 
 bool is_app_resource(const Marathon& marathon, const std::string& path,

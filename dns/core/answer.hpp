@@ -57,8 +57,8 @@ struct AnswerOptions {
 /// kMaxMessageSize octets; what does not fit is truncated. Allocates nothing, never throws.
 /// `query` receives the parsed query, for whoever forwards it.
 ///
-/// RFC 1035, 2181, 2308, 2782, 3597, 4343, 6891, 7828, 7873, 8020, 8482, 8914, 9018; docs/dns.md
-/// says which choice was made where they leave one.
+/// RFC 1035, 2181, 2308, 2782, 3597, 4343, 6891, 7828, 7873, 8020, 8482, 8914, 9018;
+/// docs/reference/dns-server.md says which choice was made where they leave one.
 Answer answer(std::span<const std::byte> message, const ZoneSnapshot& zones,
               const AnswerOptions& options, std::span<std::byte> out, Query& query) noexcept;
 /// The same for who has parsed the message already, and what parse_query() said of it.

@@ -88,10 +88,11 @@ void ProblemReporter::report_rejections(Gossip& core) {
     report(options_.notary != nullptr
                ? prefix +
                      "it is not signed by a key in gossip.publishers. The sender does not have "
-                     "that setting, runs an earlier release or is compromised; see docs/gossip.md"
+                     "that setting, runs an earlier release or is compromised; see "
+                     "docs/guides/gossip.md"
                : prefix +
                      "its timestamp is more than a century ahead of this node's clock. The sender "
-                     "may be compromised; see docs/threat-model.md");
+                     "may be compromised; see docs/reference/threat-model.md");
   }
   // The node that left keeps reporting the conflict. The other reports it after each encounter.
   if (const auto duplicate = core.take_twin()) duplicate_endpoint_ = to_string(*duplicate);

@@ -236,9 +236,9 @@ std::vector<PreflightResult> check_driver(std::string_view name, const DriverCon
       {Level::good, "driver " + opened->driver + " works on this kernel" +
                         (opened->guard.empty() ? "" : ", with guard " + opened->guard)});
   if (!opened->passed_over.empty()) {
-    findings.push_back(
-        {Level::advice, "cannot use driver " + opened->passed_over,
-         "upgrade the kernel, or keep driver ipvs (docs/data-plane.md lists the differences)"});
+    findings.push_back({Level::advice, "cannot use driver " + opened->passed_over,
+                        "upgrade the kernel, or keep driver ipvs (docs/reference/data-plane.md "
+                        "lists the differences)"});
   }
   if (opened->driver == "nft" && !opened->syn_failover) {
     findings.push_back({Level::advice, opened->syn_failover_missing,

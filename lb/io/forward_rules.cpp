@@ -88,7 +88,7 @@ void ForwardRules::on_reconciled(const Result<ForwardOutcome>& outcome) {
     shared.log.warn(
         "lb: too many firewall chains, or VIPs outside the VIP range, to manage accept rules "
         "for: " +
-        std::to_string(outcome->beyond) + " skipped (see docs/limits.md)");
+        std::to_string(outcome->beyond) + " skipped (see docs/reference/limits.md)");
   }
   if (outcome->changed > 0 && outcome->standing.empty()) {
     spdlog::info("lb: removed the firewall rules that accepted VIP traffic");
@@ -101,7 +101,7 @@ void ForwardRules::on_reconciled(const Result<ForwardOutcome>& outcome) {
     shared.log.warn("lb: the firewall drops forwarded packets by default (" + join(dropping_) +
                     "), so containers that have their own IP address cannot reach VIPs unless a "
                     "rule accepts traffic from their bridge; set lb.forward_accept = true to let "
-                    "muster manage an accept rule (see docs/data-plane.md)");
+                    "muster manage an accept rule (see docs/reference/data-plane.md)");
   }
   shared.metrics.accepting.Set(static_cast<double>(outcome->standing.size()));
   shared.metrics.dropping.Set(static_cast<double>(dropping_.size()));

@@ -264,7 +264,7 @@ void Kernel::flushed(const Flushed& result, const Programmer::Stale& stale) {
     if (done.error().value() == EOPNOTSUPP) {
       shared_.log.warn(
           line("this kernel cannot flush all stale flows, so some remain; see the kernel "
-               "requirements in docs/data-plane.md"));
+               "requirements in docs/reference/data-plane.md"));
       return;
     }
     again = true;

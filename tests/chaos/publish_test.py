@@ -1,4 +1,4 @@
-"""`publish` on a copy of docs/faults.md, with made-up results for every scenario that `run` has."""
+"""`publish` on a copy of tests/chaos/README.md, with made-up results for every scenario that `run` has."""
 import json
 import pathlib
 import sys
@@ -8,7 +8,7 @@ import pytest
 from testkit import SOURCE, run
 
 HERE = pathlib.Path(__file__).parent
-PAGE = (SOURCE / "docs/faults.md").read_text()
+PAGE = (SOURCE / "tests/chaos/README.md").read_text()
 ORIGIN = {"build": "muster 9.9.9", "machine": "a test machine", "load": 0.5}
 
 

@@ -8,7 +8,7 @@ from outages import Outages
 from testkit.policy import ALLOWED
 from testkit.routing import Stream
 
-# The limits in docs/networks.md and docs/routing.md.
+# The limits in docs/guides/networks.md and docs/guides/routing.md.
 MTU_DISCOVERY_SECONDS = 30
 FALLBACK_SECONDS = 15
 REPAIR_SECONDS = 5  # documented as immediate; this allows for a busy machine

@@ -69,7 +69,7 @@ def walk(room, programs):
 
 
 def as_ipvs_needs(room, programs):
-    """Driver ipvs takes VIPs in where the node takes its own addresses; by the rule that docs/data-plane.md names, firewalld lets it."""
+    """Driver ipvs takes VIPs in where the node takes its own addresses; by the rule that docs/reference/data-plane.md names, firewalld lets it."""
     vip = "tcp/11.0.0.1:8080"
     sh(f"ip -n {NODE} addr add 11.0.0.1/32 dev lo")
     room.expect("firewalld lets nobody in at an address of the range", PLAIN, {vip: None})

@@ -162,7 +162,7 @@ class Driver:
         self._daemons_started_at = time.monotonic()
 
     def restart_daemons(self, nodes: Iterable[int]) -> None:
-        """Restarts one daemon at a time, as docs/operations.md describes. The clients reveal a daemon that does not become ready."""
+        """Restarts one daemon at a time, as docs/guides/operations.md describes. The clients reveal a daemon that does not become ready."""
         for node in nodes:
             self.stop_daemons([node])
             self.start_daemons([node])

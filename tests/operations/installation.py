@@ -57,7 +57,7 @@ class Installation:
         self._path(node, "muster").symlink_to(binary)
 
     def _configuration(self, node: int, publishers: list[str]) -> Sections:
-        """Follows docs/production.md, without TLS and credentials."""
+        """Follows docs/guides/production.md, without TLS and credentials."""
         masters = (MASTER_ADDRESS, STANDBY_ADDRESS)
         sections: Sections = {
             "node": {"address": node_address(node)},

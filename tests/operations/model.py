@@ -26,7 +26,7 @@ class Path(enum.Enum):
 
 @dataclasses.dataclass(frozen=True)
 class Layout:
-    """The roles of docs/production.md. The workers have no access to Mesos, and are the majority."""
+    """The roles of docs/guides/production.md. The workers have no access to Mesos, and are the majority."""
 
     observer_count: int
 

@@ -146,7 +146,7 @@ def test_summary_has_the_chart_and_the_figures_without_targets(tmp_path):
 
 def test_figures_in_the_manual_are_from_the_full_report():
     full_report = (SOURCE / "bench/README.md").read_text()
-    cells = re.findall(r"^\|.* --> \| (.*) \|$", (SOURCE / "docs/performance.md").read_text(), re.M)
+    cells = re.findall(r"^\|.* --> \| (.*) \|$", (SOURCE / "docs/reference/performance.md").read_text(), re.M)
     figures = [figure.strip().rpartition(": ")[2] for row in cells for figure in re.split(r"[|;]", row) if figure.strip()]
     assert len(figures) > 10
     assert [figure for figure in figures if figure not in full_report] == [], "run bench/report instead of editing figures"

@@ -10,22 +10,23 @@ from testkit.certificates import self_signed
 from testkit.programs import program
 
 DOCS = SOURCE / "docs"
-PRODUCTION_FILES = re.findall(r"```toml\n(.*?)```", (DOCS / "production.md").read_text(), re.S)
+PRODUCTION_FILES = re.findall(r"```toml\n(.*?)```", (DOCS / "guides/production.md").read_text(), re.S)
 
 
 def test_index_lists_every_page():
     listed = set(re.findall(r"^\| \[.*?\]\((.*?)\)", (DOCS / "README.md").read_text(), re.M))
-    assert listed == {page.name for page in DOCS.glob("*.md")} - {"README.md"}, "add a row for the new page to docs/README.md"
+    pages = {str(page.relative_to(DOCS)) for page in DOCS.rglob("*.md") if page.parent.name != "adr"}
+    assert listed == pages - {"README.md"}, "add a row for the new page to docs/README.md"
 
 
 def test_alerts_page_lists_every_rule():
     rules = [rule for group in yaml.safe_load((SOURCE / "deploy/alerts.yml").read_text())["groups"] for rule in group["rules"]]
-    expected = {f"| [`{rule['alert']}`]({rule['annotations']['runbook']}) | {rule['labels']['severity']} | {rule.get('for', '0m')} |"
+    expected = {f"| [`{rule['alert']}`](../{rule['annotations']['runbook']}) | {rule['labels']['severity']} | {rule.get('for', '0m')} |"
                 for rule in rules}
-    listed = set(re.findall(r"^(\| \[`Muster.*?\| \w+ \| \w+ \|) \w.* \|$", (DOCS / "alerts.md").read_text(), re.M))
+    listed = set(re.findall(r"^(\| \[`Muster.*?\| \w+ \| \w+ \|) \w.* \|$", (DOCS / "reference/alerts.md").read_text(), re.M))
     changes = [f"add:    {row} CONDITION IN ONE SENTENCE |" for row in sorted(expected - listed)]
     changes += [f"remove: {row}" for row in sorted(listed - expected)]
-    assert not changes, "\n".join(["docs/alerts.md does not match deploy/alerts.yml. Change these rows:", *changes])
+    assert not changes, "\n".join(["docs/reference/alerts.md does not match deploy/alerts.yml. Change these rows:", *changes])
 
 
 @pytest.mark.parametrize("role", ["observer", "other node"])

@@ -25,7 +25,7 @@ def run(*command):
 
 
 def keys_of_manual():
-    table = (SOURCE / "docs/configuration.md").read_text()
+    table = (SOURCE / "docs/reference/configuration.md").read_text()
     reference = run(MUSTER, "check-config", "--reference").stdout
     check("configuration.md: its table is what check-config --reference prints", len(reference) > 1000 and reference in table)
     return set(re.findall(r"^\| `([^`]+)` \|", reference, re.M))
@@ -46,7 +46,7 @@ def configuration():
     sample = (PACKAGE / "example.toml").read_text()
     manual = keys_of_manual()
     got = keys_of_sample(sample)
-    check("example.toml: shows every key of docs/configuration.md", not manual - got, f"missing: {sorted(manual - got)}")
+    check("example.toml: shows every key of docs/reference/configuration.md", not manual - got, f"missing: {sorted(manual - got)}")
     with tempfile.TemporaryDirectory() as folder:
         path = pathlib.Path(folder, "muster.toml")
         for shipped in ["muster.toml", "example.toml"]:
@@ -84,10 +84,10 @@ def commands():
 
 
 def cli_page():
-    """docs/cli.md is the golden file for the wording of the help."""
-    page = (SOURCE / "docs/cli.md").read_text()
-    check("docs/cli.md: matches the help", page == cli_reference.render(MUSTER),
-          f"regenerate it: deploy/package/cli_reference.py {MUSTER} > docs/cli.md")
+    """docs/reference/cli.md is the golden file for the wording of the help."""
+    page = (SOURCE / "docs/reference/cli.md").read_text()
+    check("docs/reference/cli.md: matches the help", page == cli_reference.render(MUSTER),
+          f"regenerate it: deploy/package/cli_reference.py {MUSTER} > docs/reference/cli.md")
 
 
 def anchors_of(page):
@@ -97,16 +97,22 @@ def anchors_of(page):
     return explicit | {re.sub(r"[^a-z0-9 _-]", "", heading.lower()).replace(" ", "-") for heading in re.findall(r"^#+ (.*)$", text, re.M)}
 
 
+def is_shipped(path):
+    """Returns true for the files that the package installs as the manual."""
+    path, docs = path.resolve(), (SOURCE / "docs").resolve()
+    return path.is_relative_to(docs) and path.parent.name != "adr" and path.suffix != ".png"
+
+
 def links():
     """Each page is there, with the section; and a page that the package ships needs none that it does not."""
-    pages = [*SOURCE.glob("*.md"), *(SOURCE / "docs").rglob("*.md")]
+    pages = [*SOURCE.glob("*.md"), *SOURCE.glob("*/README.md"), *SOURCE.glob("tests/*/README.md"), *(SOURCE / "docs").rglob("*.md")]
     broken = []
     for page in pages:
         text = re.sub(r"^```.*?^```", "", page.read_text(), flags=re.M | re.S)
         for link in re.findall(r"\]\((?![a-z]+:)([^)\s]+)\)", text):
             path, _, section = link.partition("#")
             target = (page.parent / path).resolve() if path else page.resolve()
-            shipped = page.parent.name != "docs" or target.parent == page.parent.resolve()
+            shipped = not is_shipped(page) or is_shipped(target)
             if not target.exists() or not shipped or section and section not in anchors_of(target):
                 broken.append(f"{page.relative_to(SOURCE)}: {link}")
     check(f"docs: the links of {len(pages)} pages lead somewhere", len(pages) > 20 and not broken, broken)
@@ -136,7 +142,7 @@ def helper_unit():
     text = path.read_text()
     check("muster-netns.service: holds two capabilities and no more", "\nCapabilityBoundingSet=CAP_SYS_ADMIN CAP_NET_ADMIN\n" in text and "Ambient" not in text)
     folders = re.search(r"^ExecStart=/usr/libexec/muster-netns (.*)$", text, re.M)[1].split()
-    default = re.search(r"^\| `lb.namespace_folders` \| `\[(.*?)\]` \|", (SOURCE / "docs/configuration.md").read_text(), re.M)[1]
+    default = re.search(r"^\| `lb.namespace_folders` \| `\[(.*?)\]` \|", (SOURCE / "docs/reference/configuration.md").read_text(), re.M)[1]
     check("muster-netns.service: has the folders that lb.namespace_folders has by default", [f'"{f}"' for f in folders] == default.split(", "), default)
     done = run("systemd-analyze", "verify", str(path), str(PACKAGE / "muster-netns.socket"))
     said = [line for line in (done.stdout + done.stderr).splitlines() if "muster" in line and "not executable" not in line and "'man " not in line]
@@ -154,7 +160,7 @@ def ipset_unit():
     said = [line for line in (done.stdout + done.stderr).splitlines() if "muster" in line and "not executable" not in line and "'man " not in line]
     check("muster-ipset: systemd-analyze verify has nothing to say", not said, said)
     socket = (PACKAGE / "muster-ipset.socket").read_text()
-    default = re.search(r'^\| `lb.ipset_helper` \| `"(.*?)"` \|', (SOURCE / "docs/configuration.md").read_text(), re.M)[1]
+    default = re.search(r'^\| `lb.ipset_helper` \| `"(.*?)"` \|', (SOURCE / "docs/reference/configuration.md").read_text(), re.M)[1]
     check("muster-ipset.socket: is where the program looks for it, and the daemon's alone", f"ListenSequentialPacket={default}\n" in socket and "SocketMode=0660" in socket and "SocketGroup=muster" in socket)
     check("muster.service: brings muster-ipset's socket up", "\nWants=muster-ipset.socket\n" in (PACKAGE / "muster.service").read_text())
 

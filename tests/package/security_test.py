@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What docs/threat-model.md promises of files and programs: security_test.py MUSTER SOURCE CASE
+"""What docs/reference/threat-model.md promises of files and programs: security_test.py MUSTER SOURCE CASE
 
 CASE: model (the tests it names are there), secrets (none is printed), sbom (it lists what is linked),
 hardening (of a release binary; with "all" behind it, of one that was built with MUSTER_HARDEN).
@@ -28,10 +28,10 @@ def run(*command, **options):
 
 
 def model():
-    text = " ".join((SOURCE / "docs/threat-model.md").read_text().split())
+    text = " ".join((SOURCE / "docs/reference/threat-model.md").read_text().split())
     claims = re.findall(r"^([^#].*) \| (.*)$", (SOURCE / "tests/package/threat_model_tests.txt").read_text(), re.M)
     unknown = [threat for threat, _ in claims if f"**{threat}" not in text and f"# {threat}" not in text]
-    check("threat_model_tests.txt: each threat is in docs/threat-model.md", not unknown, unknown)
+    check("threat_model_tests.txt: each threat is in docs/reference/threat-model.md", not unknown, unknown)
     named = [name for _, name in claims]
     tests = " ".join(path.read_text(errors="replace") for path in (SOURCE / "tests").rglob("*") if path.suffix in (".cpp", ".cmake", ".py"))
     tests = re.sub(r'"\s*\n?\s*"', "", tests)

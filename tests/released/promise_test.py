@@ -9,7 +9,7 @@ directory of a daemon that has run with an overlay network and a container. A re
 The test compares commands and options, configuration keys and their defaults, exit statuses, HTTP routes with their JSON
 keys and types, metrics and their labels, the files of the package, and the DNS records served from the saved state alone.
 Additions are allowed. If a default has to change, remove it from promise.json and describe the upgrade step in
-docs/upgrade-notes.md.
+docs/guides/upgrade-notes.md.
 """
 import contextlib
 import json

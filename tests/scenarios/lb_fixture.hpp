@@ -292,7 +292,7 @@ inline std::string ipvs_missing() {
       return;                                                             \
     }                                                                     \
   } while (false)
-/// Leaves a test case of what the driver whose turn it is cannot do: docs/data-plane.md names each.
+/// Leaves a test case that the current driver does not support; see docs/reference/data-plane.md.
 #define MUSTER_EXCEPT_IPVS(what)                                       \
   do {                                                                 \
     if (::muster::lb::on_ipvs()) {                                     \

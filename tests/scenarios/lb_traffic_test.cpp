@@ -235,7 +235,8 @@ TEST_CASE("a udp datagram larger than the network's packets reaches the backend,
   const Topology& net = scene.net;
   for (const Netns* from : {&net.client, &net.node}) {
     for (const std::string vip : {"11.0.0.1:53", "[fd01:c::1]:53"}) {
-      if (on_ipvs() && from == &net.node && vip[0] == '[') continue;  // see docs/data-plane.md
+      if (on_ipvs() && from == &net.node && vip[0] == '[')
+        continue;  // see docs/reference/data-plane.md
       CAPTURE((from == &net.client ? "forwarded" : "local"));
       CAPTURE(vip);
       from->run([vip] {

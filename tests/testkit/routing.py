@@ -142,10 +142,10 @@ def router_master(overlay: Overlay) -> contextlib.AbstractContextManager[object]
 
 
 def documented_file(title: str) -> str:
-    """Returns the block of docs/routing.md whose first line is a comment with this title, with the addresses of the testkit."""
-    page = (SOURCE / "docs/routing.md").read_text().replace("10.0.0.", "10.71.0.")
+    """Returns the block of docs/guides/routing.md whose first line is a comment with this title, with the addresses of the testkit."""
+    page = (SOURCE / "docs/guides/routing.md").read_text().replace("10.0.0.", "10.71.0.")
     block = re.search(rf"^```\w+\n([#!] {re.escape(title)}\n.*?)^```", page, re.MULTILINE | re.DOTALL)
-    assert block, f"docs/routing.md has no block {title}"
+    assert block, f"docs/guides/routing.md has no block {title}"
     return block[1]
 
 

@@ -56,12 +56,12 @@ def missing_lines(expected: list[str], output: str) -> list[str]:
 def read_samples() -> list[Sample]:
     """Returns the commands of all samples, in the order of their pages."""
     samples = []
-    for page in sorted((SOURCE / "docs").glob("*.md")):
+    for page in sorted((SOURCE / "docs").rglob("*.md")):
         for indent, scenario, block in re.findall(r"^( *)```console *(.*)\n((?s:.*?))^ *```", page.read_text(), re.M):
             before, *commands = re.split(rf"^{indent}node(\d)\$ (.*)\n", block, flags=re.M)
             assert commands and not before, f"{page.name}: a console block must start with a prompt such as `node1$ `"
             for node, command, output in zip(commands[::3], commands[1::3], commands[2::3]):
-                samples.append(Sample(page.name, scenario, int(node), command, [line.removeprefix(indent) for line in output.splitlines()]))
+                samples.append(Sample(str(page.relative_to(SOURCE / "docs")), scenario, int(node), command, [line.removeprefix(indent) for line in output.splitlines()]))
     return samples
 
 

@@ -47,14 +47,14 @@ class Category final : public boost::system::error_category {
                "cgroup namespace, set lb.bpf_cgroup to a cgroup2 directory, or use driver nft";
       case Errc::bpf_not_permitted:
         return "driver bpf requires the CAP_BPF and CAP_PERFMON capabilities, the bpf() system "
-               "call and write access to /sys/fs/bpf/muster (see docs/data-plane.md)";
+               "call and write access to /sys/fs/bpf/muster (see docs/reference/data-plane.md)";
       case Errc::ipvs_settings:
         return "muster cannot change these sysctl settings, possibly because it runs in a "
-               "container; set them in a file in /etc/sysctl.d (see docs/data-plane.md), or use "
-               "driver nft";
+               "container; set them in a file in /etc/sysctl.d (see docs/reference/data-plane.md), "
+               "or use driver nft";
       case Errc::no_iptables:
         return "ipset or iptables cannot create the rules that driver ipvs requires (see "
-               "docs/data-plane.md)";
+               "docs/reference/data-plane.md)";
       case Errc::no_ipset_helper:
         return "cannot reach muster-ipset, the helper that manages ipsets and iptables; run: "
                "systemctl enable --now muster-ipset.socket";

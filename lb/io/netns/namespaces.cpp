@@ -187,7 +187,7 @@ void Namespaces::follow(netns::Choice choice) {
   }
   if (choice_.beyond > 0) {
     shared_.log.warn("lb: too many network namespaces: only " + std::to_string(netns::kMaxServed) +
-                     " are load balanced (see docs/limits.md)");
+                     " are load balanced (see docs/reference/limits.md)");
   }
   note_refused(now);
   export_state();

@@ -71,7 +71,7 @@ int run() {
     return report_error(
         {Code::environment,
          "CNI_COMMAND: expected ADD, DEL, CHECK or VERSION; muster-cni is a CNI plugin "
-         "and is run by the container runtime (see docs/networks.md)"},
+         "and is run by the container runtime (see docs/guides/networks.md)"},
         version);
   }
   const auto call = read_call(command);

@@ -139,13 +139,13 @@ class TestMesosDnsApi:
 
 
 def documented_metrics():
-    """Returns the type of each metric in docs/metrics.md."""
-    return dict(re.findall(r"^\| `([a-z_]+)(?:\{[^`]*\})?` \| (\w+) \|", (SOURCE / "docs/metrics.md").read_text(), re.M))
+    """Returns the type of each metric in docs/reference/metrics.md."""
+    return dict(re.findall(r"^\| `([a-z_]+)(?:\{[^`]*\})?` \| (\w+) \|", (SOURCE / "docs/reference/metrics.md").read_text(), re.M))
 
 
 def test_manual_lists_exactly_the_exported_metrics(cluster):
     exported = dict(re.findall(r"^# TYPE (\S+) (\S+)$", cluster.scrape(1), re.M))
-    conditional = set(re.findall(r"^\| `([a-z_]+).*†", (SOURCE / "docs/metrics.md").read_text(), re.M))
+    conditional = set(re.findall(r"^\| `([a-z_]+).*†", (SOURCE / "docs/reference/metrics.md").read_text(), re.M))
     assert "muster_lb_vips" in exported
     assert exported.items() - documented_metrics().items() == set()
     assert documented_metrics().keys() - exported.keys() - conditional == set()
@@ -160,7 +160,7 @@ def test_only_documented_metrics_are_used(file):
 def manual_commands():
     """Returns the lines of the code blocks marked `sh node1`, by page."""
     pages = {page.name: "".join(re.findall(r"^```sh node1\n(.*?)^```", page.read_text(), re.M | re.S)).splitlines()
-             for page in sorted((SOURCE / "docs").glob("*.md"))}
+             for page in sorted((SOURCE / "docs").rglob("*.md"))}
     assert any(pages.values()), "the manual has no commands to run"
     return {name: lines for name, lines in pages.items() if lines}
 

@@ -46,7 +46,7 @@ def cluster():
     """Node 1 queries Marathon and is an edge node. Its HAProxy runs only in the scenarios that start it."""
     require_ipv6()
     require_programs("conntrack", "dig", "haproxy")
-    shop_api = json.loads(code_block("discovery.md", "json")) | {"cmd": "exec muster-dev serve --http 8080"}
+    shop_api = json.loads(code_block("guides/discovery.md", "json")) | {"cmd": "exec muster-dev serve --http 8080"}
     overlay_apps = [shop_api, *TENANTS]
     apps = [WEB, WRONG_PORT, *(definition | {"instances": 0} for definition in overlay_apps)]
     with Cluster(apps, config='[policy]\nmode = "enforce"\n', start_timeout=3 * LIMIT) as cluster:
@@ -177,7 +177,7 @@ def test_commands_print_the_samples(cluster, scenario):
 
 
 def test_daemon_log_has_the_lines_of_the_sample(cluster):
-    sample = code_block("logs.md", "text daemon-log").splitlines()
+    sample = code_block("guides/logs.md", "text daemon-log").splitlines()
     wait_until(lambda: cluster.has_problem(1, "edge"), "node 1 reports that HAProxy is not running", interval=2)
     with haproxy(cluster):
         wait_until(lambda: not missing_lines(sample, cluster.log(1)), "the log has the sample's lines", interval=2,
@@ -190,7 +190,7 @@ def test_access_log_has_the_format_of_the_sample(cluster):
 
     def is_logged():
         cluster.run(1, "curl", "-s", "-m", "10", "-H", "Host: www.example.org", "http://10.66.0.1/index.html")
-        return shape(code_block("logs.md", "text access-log")) in map(shape, (cluster.directory / "haproxy1.log").read_text().splitlines())
+        return shape(code_block("guides/logs.md", "text access-log")) in map(shape, (cluster.directory / "haproxy1.log").read_text().splitlines())
 
     with haproxy(cluster):
         wait_until(is_logged, "HAProxy logs a request like the sample", interval=1)

@@ -1,4 +1,4 @@
-"""The rehearsal and the switch in docs/migration.md, on a node with the interfaces and routes that DC/OS leaves behind.
+"""The rehearsal and the switch in docs/guides/migration.md, on a node with the interfaces and routes that DC/OS leaves behind.
 
 The test runs in the node's namespaces. A second network namespace stands for all other machines.
 """
@@ -15,7 +15,7 @@ from testkit.daemon import Daemon
 from testkit.namespaces import ip, private_namespaces
 from testkit.web import Handler, Server
 
-PAGE = (SOURCE / "docs/migration.md").read_text()
+PAGE = (SOURCE / "docs/guides/migration.md").read_text()
 VIP = "11.225.36.193"  # DC/OS's address for web.marathon
 MASTER, BACKEND, DCOS_NET = ("10.0.0.1", 5050), ("10.0.0.12", 31000), ("127.0.0.1", 62080)
 STATE = {**mesos.state([mesos.agent("10.0.0.12")], [mesos.task("web.1", [mesos.port(31000, "/web:80")])], "10.0.0.1:5050", hostname="10.0.0.1"),

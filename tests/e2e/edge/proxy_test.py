@@ -1,4 +1,4 @@
-"""The HAProxy and nginx configurations in docs/edge.md expose a VIP, and need no reload when its backends change."""
+"""The HAProxy and nginx configurations in docs/guides/edge.md expose a VIP, and need no reload when its backends change."""
 
 import pathlib
 import re
@@ -12,7 +12,7 @@ from testkit.cluster import WEB_APP, Cluster
 from testkit.logs import watch_log
 
 HOST = "www.example.org"
-# As docs/vips.md advises, a task keeps serving for a moment after SIGTERM.
+# As docs/guides/vips.md advises, a task keeps serving for a moment after SIGTERM.
 GRACEFUL_APP = {**WEB_APP, "taskKillGracePeriodSeconds": 15,
                 "cmd": "muster-dev serve --http $PORT0 & p=$!; trap 'sleep 2; kill -TERM $p' TERM; "
                        "while kill -0 $p 2>/dev/null; do wait $p; done"}
@@ -72,7 +72,7 @@ def proxy(request, cluster, certificate, module_directory):
 
 def configure(name, directory):
     """Writes the documented configuration, and returns the command that runs the proxy in the foreground."""
-    blocks = re.findall(rf"```{name}\n(.*?)```", (SOURCE / "docs/edge.md").read_text(), re.S)
+    blocks = re.findall(rf"```{name}\n(.*?)```", (SOURCE / "docs/guides/edge.md").read_text(), re.S)
     documented = next(text for text in blocks if "l4lb.thisdcos.directory" in text).replace(f"/etc/{name}/certs", str(directory / "certs"))
     path = directory / f"{name}.conf"
     if name == "haproxy":

@@ -1,4 +1,4 @@
-"""The example of docs/policy.md on a development cluster. MUSTER_LB_DRIVER selects the driver; the default is nft."""
+"""The example of docs/guides/policy.md on a development cluster. MUSTER_LB_DRIVER selects the driver; the default is nft."""
 
 import contextlib
 import json
@@ -16,7 +16,7 @@ from testkit.netns import Namespace, address_family
 from testkit.policy import ALLOWED, REFUSED, connect_tcp
 
 DRIVER = os.environ.get("MUSTER_LB_DRIVER", "nft")
-PAGE = (SOURCE / "docs/policy.md").read_text()
+PAGE = (SOURCE / "docs/guides/policy.md").read_text()
 APPS = {app["id"]: app for app in json.loads((SOURCE / "examples/two-tenants.json").read_text())}
 TENANTS = [("blue", "green"), ("green", "blue")]
 

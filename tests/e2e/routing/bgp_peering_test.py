@@ -1,4 +1,4 @@
-"""The router configurations and local settings of docs/routing.md, which the cases read from that page."""
+"""The router configurations and local settings of docs/guides/routing.md, which the cases read from that page."""
 
 import contextlib
 import os

@@ -1,4 +1,4 @@
-// Checks that each limit in docs/limits.md matches the code and has a boundary test.
+// Checks that each limit in docs/reference/limits.md matches the code and has a boundary test.
 
 #include <algorithm>
 #include <filesystem>
@@ -196,9 +196,9 @@ std::string read(const fs::path& path) {
   return {std::istreambuf_iterator<char>{in}, {}};
 }
 
-/// The cells of the rows below a heading of docs/limits.md.
+/// The cells of the rows below a heading of docs/reference/limits.md.
 std::vector<std::vector<std::string>> rows_below(const std::string& heading) {
-  std::istringstream page{read(fs::path{testing::source_dir()} / "docs/limits.md")};
+  std::istringstream page{read(fs::path{testing::source_dir()} / "docs/reference/limits.md")};
   std::vector<std::vector<std::string>> rows;
   bool below = false;
   for (std::string line; std::getline(page, line);) {
@@ -243,7 +243,7 @@ std::size_t static_vip_limit(const std::string& constant) {
   return std::stoul(match[1].str());
 }
 
-TEST_CASE("docs/limits.md lists the limits in the code, and each has a test") {
+TEST_CASE("docs/reference/limits.md lists the limits in the code, and each has a test") {
   const std::string tests = all_tests();
   std::map<std::string, std::string> page;
   for (const auto& row : rows_below("Size limits")) page[row[0]] = row[1];
@@ -266,7 +266,7 @@ TEST_CASE("docs/limits.md lists the limits in the code, and each has a test") {
   for (const auto& [name, cell] : page) FAIL_CHECK("no test is listed for: " << name);
 }
 
-TEST_CASE("the default limits in options match docs/limits.md") {
+TEST_CASE("the default limits in options match docs/reference/limits.md") {
   const Port port = *Port::from(1);
   const metrics::HttpOptions http{.listen = {IpAddress{IpAddress::V4{}}, port}};
   CHECK(http.max_connections == 64);
@@ -280,7 +280,7 @@ TEST_CASE("the default limits in options match docs/limits.md") {
                                                                                          << 20);
 }
 
-TEST_CASE("docs/limits.md lists all monitored kernel limits") {
+TEST_CASE("docs/reference/limits.md lists all monitored kernel limits") {
   std::vector<std::string> named;
   for (const auto& row : rows_below("Kernel limits")) named.push_back(row[0]);
   for (const lb::Limit& limit : lb::read_limits()) {
@@ -288,7 +288,8 @@ TEST_CASE("docs/limits.md lists all monitored kernel limits") {
     CHECK(std::ranges::find(named, '`' + std::string{limit.name} + '`') != named.end());
   }
   CHECK(lb::LimitWatch::kWarn == 0.8);
-  CHECK(read(fs::path{testing::source_dir()} / "docs/limits.md").find("80%") != std::string::npos);
+  CHECK(read(fs::path{testing::source_dir()} / "docs/reference/limits.md").find("80%") !=
+        std::string::npos);
 }
 
 }  // namespace

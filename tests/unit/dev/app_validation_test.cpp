@@ -134,7 +134,7 @@ TEST_CASE("Marathon accepts every complete definition in the manual") {
   constexpr std::string_view kStart = "```json\n";
   unsigned definitions = 0;
   for (const auto& entry :
-       fs::directory_iterator{fs::path{muster::testing::source_dir()} / "docs"}) {
+       fs::recursive_directory_iterator{fs::path{muster::testing::source_dir()} / "docs"}) {
     if (entry.path().extension() != ".md") continue;
     std::ifstream file{entry.path()};
     const std::string page{std::istreambuf_iterator<char>{file}, {}};

@@ -1,4 +1,4 @@
-// Checks that the labels shown in docs/vips.md give each scheduler's tasks a VIP.
+// Checks that the labels shown in docs/guides/vips.md give each scheduler's tasks a VIP.
 
 #include <fstream>
 #include <iterator>
@@ -44,7 +44,7 @@ std::string label(const std::string& key, const std::string& value) {
 }
 
 std::string page() {
-  std::ifstream file{std::string{muster::testing::source_dir()} + "/docs/vips.md"};
+  std::ifstream file{std::string{muster::testing::source_dir()} + "/docs/guides/vips.md"};
   return {std::istreambuf_iterator<char>{file}, {}};
 }
 
