@@ -10,8 +10,8 @@ import subprocess
 import tempfile
 import time
 
-import dns_resolver
 import verdict
+from resolver import cache_comparison as dns_resolver
 
 SERVER_CPU = 0
 LOAD_CPU = 1

@@ -13,9 +13,9 @@ import struct
 import tempfile
 import time
 
-import footprint_app_status
-import footprint_large
-import footprint_self_test
+from footprint import app_status as footprint_app_status
+from footprint import large_cluster as footprint_large
+from footprint import self_test as footprint_self_test
 from one_daemon import READY, Daemon, Namespace
 from testkit.mesos_stream import StreamingMaster
 

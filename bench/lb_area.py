@@ -12,9 +12,9 @@ import subprocess
 import time
 
 import lb_iptables
-import lb_peers
 import lb_vm
 import verdict
+from lb import peer_comparison as lb_peers
 
 CLIENT_CPU = "0"
 SERVER_CPU = "1"

@@ -8,5 +8,5 @@ muster_library(marathon::io
   SOURCES io/client.cpp io/client_metrics.cpp io/follower.cpp
   DEPENDS muster::marathon::core muster::base::http muster::metrics::instruments)
 
-add_executable(marathon_apps_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/marathon_apps_bench.cpp)
+add_executable(marathon_apps_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/marathon/marathon_apps_bench.cpp)
 target_link_libraries(marathon_apps_bench PRIVATE muster::marathon::core muster::allocator muster_options)

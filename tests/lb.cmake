@@ -105,5 +105,5 @@ target_include_directories(lb_bench PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(lb_bench PRIVATE muster::lb::io muster::dns::io muster_options)
 
 # For bench/run namespaces.
-add_executable(lb_namespace_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/lb_namespace_bench.cpp)
+add_executable(lb_namespace_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/namespaces/lb_namespace_bench.cpp)
 target_link_libraries(lb_namespace_bench PRIVATE muster_test_main muster_test_netns muster::lb::io)

@@ -49,8 +49,8 @@ if(MUSTER_BPF)
 endif()
 
 # For bench/run network and bench/run policy.
-add_executable(network_load EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/network_load.cpp)
+add_executable(network_load EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/network/network_load.cpp)
 target_link_libraries(network_load PRIVATE muster_options)
-add_executable(tunnel_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/tunnel_bench.cpp)
+add_executable(tunnel_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/network/tunnel_bench.cpp)
 target_include_directories(tunnel_bench PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(tunnel_bench PRIVATE muster::network::overlay muster::cluster::core muster_options)

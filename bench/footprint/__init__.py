@@ -1,0 +1,1 @@
+"""Parts of footprint_area.py."""

@@ -1,0 +1,1 @@
+"""Parts of lb_area.py."""

@@ -1,0 +1,1 @@
+"""Benchmarks of container namespaces that bypass the node."""

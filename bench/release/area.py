@@ -1,0 +1,92 @@
+"""Compares this build with the last release on the same workloads: bench/run release
+
+MUSTER_RELEASED must contain the release's programs. Both sides of a workload run at the same time, and are measured in turns of
+alternating order. The rules of the load balancer are compared in lb/peer_comparison.py.
+"""
+import collections
+import contextlib
+import dataclasses
+import functools
+import pathlib
+import statistics
+import time
+from collections.abc import Callable
+from typing import Any
+
+import verdict
+from one_daemon import LAST_RELEASE, released_program
+from release import workloads
+
+Row: Any = None  # set by bench/run
+TOLERANCE = 1.1  # identical programs differ by a few percent, so a target of 1 would be met by chance
+RECONCILE_SECONDS = 30  # each sample of the idle CPU must include one comparison with the kernel
+
+
+@dataclasses.dataclass
+class Comparison:
+    """`figures` has the description and the unit for each key of the workload's samples."""
+    name: str
+    workload: Callable[[Any, pathlib.Path], contextlib.AbstractContextManager[workloads.Sampler]]
+    turns: int  # per round
+    figures: dict[str, tuple[str, str]]
+    pause: float = 0  # seconds before each turn
+    restart: bool = False  # start new processes for each round, if they differ more than the samples of one process do
+
+    def row_id(self, key: str) -> str:
+        return f"release.{self.name}.{key}"
+
+
+def traffic_figures(path: str) -> dict[str, tuple[str, str]]:
+    return {"cpu": (f"CPU per kB {path}", "ns"), "connect": (f"connect() {path}", "µs")}
+
+
+COMPARISONS = [
+    Comparison("daemon", workloads.busy_daemon, 15, {"dns": ("CPU per DNS query", "µs"), "update": ("CPU per task update", "µs")}),
+    Comparison("idle", workloads.idle_daemon, 1, {"cpu": ("idle CPU, 10,000 tasks", "%")}, pause=RECONCILE_SECONDS),
+    Comparison("idle", workloads.idle_daemon, 1, {"memory": ("memory, 10,000 tasks", "MB")}, pause=RECONCILE_SECONDS, restart=True),
+    Comparison("start", workloads.large_start, 1, {"cpu": ("startup CPU, 100,000 tasks", "s"), "memory": ("memory, 100,000 tasks", "MB"),
+                                                  "dns": ("first DNS response from saved state, 100,000 tasks", "ms")}),
+    Comparison("ingress", workloads.ingress_changes, 5, {"change": ("CPU per instance change", "µs")}),
+    Comparison("ingress", workloads.ingress_requests, 40, {"request": ("CPU per request", "µs")}),
+    Comparison("cni", workloads.plugin, 20, {"add": ("attaching a container", "ms"), "del": ("detaching a container", "ms")}),
+    Comparison("tunnel", functools.partial(workloads.overlay, path="tunnel"), 20, traffic_figures("through the tunnel")),
+    Comparison("direct", functools.partial(workloads.overlay, path="direct"), 20, traffic_figures("on direct routes")),
+    Comparison("policy", functools.partial(workloads.overlay, path="policy"), 20, traffic_figures("with network policy")),
+]
+ROWS = [comparison.row_id(key) for comparison in COMPARISONS for key in comparison.figures]
+
+
+def compare(bench: Any, comparison: Comparison, released: pathlib.Path) -> list[Any]:
+    own: dict[str, list[float]] = collections.defaultdict(list)
+    peer: dict[str, list[float]] = collections.defaultdict(list)
+    starts = bench.rounds if comparison.restart else 1
+    for _ in range(starts):
+        with comparison.workload(bench, bench.build_dir) as sample_own, comparison.workload(bench, released) as sample_peer:
+            sides = [(sample_own, own), (sample_peer, peer)]
+            for turn in range(bench.size(bench.rounds // starts * comparison.turns, 1)):
+                time.sleep(bench.size(comparison.pause, min(comparison.pause, 2)))
+                for sample, series in sides if turn % 2 else reversed(sides):
+                    for key, value in sample().items():
+                        series[key].append(value)
+    rows = []
+    for key, (description, unit) in comparison.figures.items():
+        ratios = verdict.ratios(own[key], peer[key])
+        values = (f"{statistics.median(series[key]):,.2f} {unit}" for series in (own, peer))
+        rows.append(Row(comparison.row_id(key), description, *values, statistics.median(ratios), TOLERANCE,
+                        baseline=f"release {LAST_RELEASE}", samples=ratios))
+    return rows
+
+
+def run(bench: Any) -> list[Any]:
+    released = released_program(LAST_RELEASE)
+    if not released:
+        bench.skip(ROWS, f"MUSTER_RELEASED does not contain {LAST_RELEASE}/muster")
+        return []
+    bench.install_peers()
+    bench.build("muster", "muster-cni", "dns_bench_load", "network_load")
+    rows = []
+    for comparison in COMPARISONS:
+        if any(bench.only in comparison.row_id(key) for key in comparison.figures):
+            bench.note(f"release: measuring {comparison.name}")
+            rows += compare(bench, comparison, released.parent)
+    return rows

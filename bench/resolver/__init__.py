@@ -1,0 +1,1 @@
+"""Parts of dns_area.py. The name `dns` would hide dnspython."""
