@@ -8,7 +8,8 @@ import {denialText} from './policy.js';
 const apps = new List(byId('apps-list'), ({id}) => {
   const dot = make('span', {class: 'dot', 'aria-hidden': 'true'}), note = make('small');
   return {
-    element: make('li', {}, dot, make('div', {}, make('a', {class: 'mono', href: linkTo({app: id}), title: id}, id), note)),
+    element:
+        make('li', {}, dot, make('div', {}, make('a', {class: 'mono', href: linkTo({app: id}), title: id}, id), note)),
     update({tasks, reason}) {
       setAttr(dot, 'data-state', reason ? 'warn' : 'quiet');
       setText(note, reason ? words(reason) : `${count(tasks)} ${tasks === 1 ? 'task' : 'tasks'}`);
@@ -18,8 +19,14 @@ const apps = new List(byId('apps-list'), ({id}) => {
 
 const kFirstApps = 24;
 let limit = kFirstApps, latest = [[], []];
-byId('apps-more').addEventListener('click', () => { limit += kPage; showApps(...latest); });
-byId('apps-filter').addEventListener('input', () => { limit = kFirstApps; showApps(...latest); });
+byId('apps-more').addEventListener('click', () => {
+  limit += kPage;
+  showApps(...latest);
+});
+byId('apps-filter').addEventListener('input', () => {
+  limit = kFirstApps;
+  showApps(...latest);
+});
 
 /** `list` is from /v1/apps, and `impaired` is from /v1/status. */
 export function showApps(list, impaired) {
@@ -27,7 +34,8 @@ export function showApps(list, impaired) {
   const reasons = new Map([...impaired].reverse().map(({app, reason}) => [app, reason]));
   const filter = byId('apps-filter').value.trim().toLowerCase(), byAppId = new Map();
   for (const {id, tasks} of list) {
-    if (id.toLowerCase().includes(filter)) byAppId.set(id, {id, tasks: tasks + (byAppId.get(id)?.tasks ?? 0), reason: reasons.get(id)});
+    if (id.toLowerCase().includes(filter))
+      byAppId.set(id, {id, tasks: tasks + (byAppId.get(id)?.tasks ?? 0), reason: reasons.get(id)});
   }
   const rows = [...byAppId.values()].sort((a, b) => Number(Boolean(b.reason)) - Number(Boolean(a.reason)));
   byId('apps-section').hidden = byId('apps-place').hidden = list.length === 0;
@@ -39,31 +47,63 @@ export function showApps(list, impaired) {
 const dot = (state, label) => make('span', {class: 'dot', role: 'img', 'data-state': state, 'aria-label': label});
 const mono = (text) => make('span', {class: 'mono'}, ...wrappable(text));
 const line = (...children) => make('li', {}, make('span'), make('div', {}, ...children));
-const statusLine = (status, ...children) =>
-  make('li', {}, dot(levelOf(status.state), status.state), make('div', {}, ...children, status.state === 'ok' ? '' : `: ${words(status.reason)}`));
+const statusLine = (status, ...children) => make(
+    'li', {}, dot(levelOf(status.state), status.state),
+    make('div', {}, ...children, status.state === 'ok' ? '' : `: ${words(status.reason)}`));
 
 function findingLine(finding) {
-  return make('li', {'data-reason': finding.reason}, dot(levelOf(finding.state), finding.state),
-    make('div', {}, make('b', {}, words(finding.reason)), ` ${finding.cause}`, make('small', {}, `Next step: ${finding.next_step}`)));
+  return make(
+      'li', {'data-reason': finding.reason}, dot(levelOf(finding.state), finding.state),
+      make(
+          'div', {}, make('b', {}, words(finding.reason)), ` ${finding.cause}`,
+          make('small', {}, `Next step: ${finding.next_step}`)));
 }
 
 function instanceLine({task, node, endpoints, usable, why}) {
-  return make('li', {}, dot(usable ? 'good' : 'warn', usable ? 'usable' : 'not usable'),
-    make('div', {}, mono(endpoints.join(', ') || node), ` ${why}`, make('small', {}, make('a', {href: linkTo({task})}, ...wrappable(task)))));
+  return make(
+      'li', {}, dot(usable ? 'good' : 'warn', usable ? 'usable' : 'not usable'),
+      make(
+          'div', {}, mono(endpoints.join(', ') || node), ` ${why}`,
+          make('small', {}, make('a', {href: linkTo({task})}, ...wrappable(task)))));
 }
 
 /** Returns [title, lines] for each part of the app's diagnosis. */
 function partsOf(app) {
   return [
-    ['Status', app.findings.length > 0 ? app.findings.map(findingLine) : [statusLine(app.status, `${app.usable} of ${app.total} instances usable`)]],
-    ['Labels', app.labels.map(({name, value}) => line(mono(name), value === '' ? ' (value not shown)' : ': ', mono(value)))],
+    [
+      'Status',
+      app.findings.length > 0 ? app.findings.map(findingLine) :
+                                [statusLine(app.status, `${app.usable} of ${app.total} instances usable`)]
+    ],
+    [
+      'Labels',
+      app.labels.map(({name, value}) => line(mono(name), value === '' ? ' (value not shown)' : ': ', mono(value)))
+    ],
     ['DNS names', app.names.map(({name, use}) => line(mono(name), `: ${use}`))],
     ['Instances', app.instances.map(instanceLine)],
-    ['VIPs', app.vips.map((vip) => statusLine(vip.status, make('a', {href: linkTo({vip: vip.label})}, vip.label), ' at ', mono(vip.address), `, ${vip.usable} of ${vip.total} backends usable`))],
-    ['Ingress', app.routes.map((route) => statusLine(route.status, mono(route.routes.join(', ')), ` on ${route.nodes.join(', ')}, ${route.usable} of ${route.total} instances usable`))],
-    ['Network policy', [
-      ...app.policy.map(({group, allow, enforced}) => line(`Group ${group} allows ${allow || 'only itself'} (${enforced ? 'enforced' : 'audit only'})`)),
-      ...app.denied.map((denial) => line(denialText(denial)))]],
+    [
+      'VIPs',
+      app.vips.map(
+          (vip) => statusLine(
+              vip.status, make('a', {href: linkTo({vip: vip.label})}, vip.label), ' at ', mono(vip.address),
+              `, ${vip.usable} of ${vip.total} backends usable`))
+    ],
+    [
+      'Ingress',
+      app.routes.map(
+          (route) => statusLine(
+              route.status, mono(route.routes.join(', ')),
+              ` on ${route.nodes.join(', ')}, ${route.usable} of ${route.total} instances usable`))
+    ],
+    [
+      'Network policy',
+      [
+        ...app.policy.map(
+            ({group, allow, enforced}) =>
+                line(`Group ${group} allows ${allow || 'only itself'} (${enforced ? 'enforced' : 'audit only'})`)),
+        ...app.denied.map((denial) => line(denialText(denial)))
+      ]
+    ],
     ['Incomplete', app.unheard.map(({node, why}) => line(`No data from node ${node}, which ${why}.`))],
   ].filter(([, lines]) => lines.length > 0);
 }
@@ -79,6 +119,8 @@ export function showApp(app) {
   setText(byId('app-empty'), isMessage ? app : '');
   parts.hidden = isMessage;
   if (parts.contains(document.activeElement)) byId('app').focus({preventScroll: true});
-  parts.replaceChildren(...(isMessage ? [] : partsOf(app)).map(([title, lines]) => make('div', {}, make('dt', {}, title), make('dd', {}, make('ul', {}, ...lines)))));
+  parts.replaceChildren(
+      ...(isMessage ? [] : partsOf(app))
+          .map(([title, lines]) => make('div', {}, make('dt', {}, title), make('dd', {}, make('ul', {}, ...lines)))));
   if (!isMessage) setText(byId('app-name'), app.app);
 }

@@ -6,14 +6,20 @@ import {callNames, count, rate, vipState} from './model.js';
 import {linkTo} from './place.js';
 
 const kSvg = 'http://www.w3.org/2000/svg';
-const kBox = {width: 176, height: 50, minWidth: 136};  // px
-const kLongName = 16;                               // characters; a longer name takes two lines
-const kRow = 12, kBend = 16;                        // px: the gap between boxes, and the height of a line that passes a column
-const kMinGap = 56;                               // px between columns
-const kFewLines = 18;                               // up to this many lines, every line shows its rate
+const kBox = {
+  width: 176,
+  height: 50,
+  minWidth: 136
+};                            // px
+const kLongName = 16;         // characters; a longer name takes two lines
+const kRow = 12, kBend = 16;  // px: the gap between boxes, and the height of a line that passes a column
+const kMinGap = 56;           // px between columns
+const kFewLines = 18;         // up to this many lines, every line shows its rate
 
 const style = make('link', {rel: 'stylesheet', href: 'page/calls.css'});
-const styled = new Promise((done) => { style.onload = style.onerror = done; });
+const styled = new Promise((done) => {
+  style.onload = style.onerror = done;
+});
 document.head.append(style);
 
 const linkToApp = (app) => (app === undefined ? '#calls' : linkTo({calls: app}));
@@ -27,7 +33,8 @@ function statesOf(vips) {
   for (const vip of vips) {
     const {state, text, reason} = vipState(vip);
     for (const app of callNames(vip)) {
-      if (rank[state] < (rank[all.get(app)?.state] ?? 3)) all.set(app, {state, text: state === 'warn' ? `${text} backends` : reason});
+      if (rank[state] < (rank[all.get(app)?.state] ?? 3))
+        all.set(app, {state, text: state === 'warn' ? `${text} backends` : reason});
     }
   }
   return all;
@@ -39,10 +46,16 @@ const boxes = new List(byId('calls-boxes'), () => {
     element,
     update({item, x, y, width}) {
       const {key} = item, text = graph.names.get(key) ?? key, state = states.get(key);
-      const sum = (side) => graph.links.filter((link) => link[side] === key).reduce((all, link) => all + link.perSecond, 0);
+      const sum = (side) =>
+          graph.links.filter((link) => link[side] === key).reduce((all, link) => all + link.perSecond, 0);
       const trouble = state && state.state !== 'good' ? `! ${state.text}` : '';
       setText(name, text);
-      setText(note, trouble || (sum('to') > 0 ? `${rate(sum('to'))}/s inbound` : sum('from') > 0 ? `${rate(sum('from'))}/s outbound` : ''));
+      setText(
+          note,
+          trouble ||
+              (sum('to') > 0 ? `${rate(sum('to'))}/s inbound` :
+                   sum('from') > 0 ? `${rate(sum('from'))}/s outbound` :
+                                     ''));
       setAttr(element, 'href', linkToApp(key === chosen ? undefined : key));
       setAttr(element, 'title', text);
       setAttr(name, 'class', text.length > kLongName ? 'long' : '');
@@ -77,7 +90,8 @@ function spread(lines) {
   const ends = new Map();
   for (const line of lines) {
     const last = line.way.length - 1;
-    for (const [item, next, side] of [[line.way[0], line.way[1], 'right'], [line.way[last], line.way[last - 1], 'left']]) {
+    for (const [item, next, side] of [
+             [line.way[0], line.way[1], 'right'], [line.way[last], line.way[last - 1], 'left']]) {
       const key = `${item.id} ${side}`;
       ends.set(key, [...(ends.get(key) ?? []), {line, side, item, next}]);
     }
@@ -85,7 +99,9 @@ function spread(lines) {
   for (const all of ends.values()) {
     all.sort((a, b) => a.next.y - b.next.y);
     const step = Math.min(9, (kBox.height - 14) / all.length);
-    all.forEach(({line, side, item}, i) => { line[side] = {y: item.y + (i - (all.length - 1) / 2) * step, of: all.length}; });
+    all.forEach(({line, side, item}, i) => {
+      line[side] = {y: item.y + (i - (all.length - 1) / 2) * step, of: all.length};
+    });
   }
 }
 
@@ -105,19 +121,21 @@ function path(line, width) {
   const isForward = line.way[0] === line.from;
   points[isForward ? points.length - 1 : 0][0] += isForward ? -7 : 7;  // room for the arrow
   if (!isForward) points.reverse();
-  return points.map(([x, y], i) => {
-    if (i === 0) return `M${x.toFixed(1)} ${y.toFixed(1)}`;
-    const [before, from] = points[i - 1], middle = ((before + x) / 2).toFixed(1);
-    return `C${middle} ${from.toFixed(1)} ${middle} ${y.toFixed(1)} ${x.toFixed(1)} ${y.toFixed(1)}`;
-  }).join('');
+  return points
+      .map(([x, y], i) => {
+        if (i === 0) return `M${x.toFixed(1)} ${y.toFixed(1)}`;
+        const [before, from] = points[i - 1], middle = ((before + x) / 2).toFixed(1);
+        return `C${middle} ${from.toFixed(1)} ${middle} ${y.toFixed(1)} ${x.toFixed(1)} ${y.toFixed(1)}`;
+      })
+      .join('');
 }
 
 /** Places a line's label at its less crowded end, or in the middle of a long line. */
 function labelPosition({way, left, right}, width, thick) {
   const bend = way[Math.floor(way.length / 2)], above = 3 + thick / 2;
   if (way.length > 2) return {x: bend.x, y: bend.y - above, 'text-anchor': 'middle'};
-  return right.of <= left.of ? {x: way[0].x + width / 2 + 8, y: right.y - above, 'text-anchor': 'start'}
-    : {x: way[1].x - width / 2 - 12, y: left.y - above, 'text-anchor': 'end'};
+  return right.of <= left.of ? {x: way[0].x + width / 2 + 8, y: right.y - above, 'text-anchor': 'start'} :
+                               {x: way[1].x - width / 2 - 12, y: left.y - above, 'text-anchor': 'end'};
 }
 
 function drawLines(lines, {width, height, all}) {
@@ -130,8 +148,16 @@ function drawLines(lines, {width, height, all}) {
     const ends = {'data-from': link.from, 'data-to': link.to};
     const quiet = lines.length > kFewLines && link.from !== chosen && link.to !== chosen ? 'quiet' : '';
     const arrow = link.kind === 'denied' || link.kind === 'audited' ? `calls-${link.kind}` : 'calls-arrow';
-    return [draw('path', {...ends, 'data-kind': link.kind, d: path(line, width), 'stroke-width': thick.toFixed(1), 'marker-end': `url(#${arrow})`}),
-      draw('text', {...ends, ...labelPosition(line, width, thick), class: quiet}, amount(link))];
+    return [
+      draw('path', {
+        ...ends,
+        'data-kind': link.kind,
+        d: path(line, width),
+        'stroke-width': thick.toFixed(1),
+        'marker-end': `url(#${arrow})`
+      }),
+      draw('text', {...ends, ...labelPosition(line, width, thick), class: quiet}, amount(link))
+    ];
   });
   byId('calls-all').replaceChildren(...drawn.map(([line]) => line), ...drawn.map(([, number]) => number));
 }
@@ -159,22 +185,33 @@ const rows = new List(byId('calls-rows'), () => {
   return {
     element: make('tr', {}, ...cells),
     update(link) {
-      [link.from, link.to].forEach((key, i) => { setText(links[i], graph.names.get(key) ?? key); setAttr(links[i], 'href', linkToApp(key)); });
-      [[...link.vias].join(', '), rate(link.perSecond), count(link.open), [...link.nodes].join(', ')].forEach((text, i) => setText(cells[i + 2], text));
+      [link.from, link.to].forEach((key, i) => {
+        setText(links[i], graph.names.get(key) ?? key);
+        setAttr(links[i], 'href', linkToApp(key));
+      });
+      [[...link.vias].join(', '), rate(link.perSecond), count(link.open), [...link.nodes].join(', ')].forEach(
+          (text, i) => setText(cells[i + 2], text));
     },
   };
 }, byId('calls'));
 
 function caption(picture) {
   const refusing = chosen !== undefined && states.get(chosen)?.state === 'bad';
-  const lost = refusing ? ` ${chosen} is refusing connections. Refused connections are not counted, so its clients disappear from the map after two minutes.` : '';
+  const lost = refusing ?
+      ` ${chosen} is refusing connections. Refused connections are not counted, so its clients disappear from the map after two minutes.` :
+      '';
   if (graph.links.length === 0) return `No recent connections to any VIP.${lost}`;
   if (chosen !== undefined) {
     if (picture.columns.flat().length === 1) return `No recent VIP connections to or from ${chosen}.${lost}`;
-    return `Clients of ${graph.names.get(chosen) ?? chosen} are on the left, and its dependencies are on the right.${picture.hidden > 0 ? ` The diagram omits ${count(picture.hidden)} links with less traffic.` : ''}${lost}`;
+    return `Clients of ${graph.names.get(chosen) ?? chosen} are on the left, and its dependencies are on the right.${
+        picture.hidden > 0 ? ` The diagram omits ${count(picture.hidden)} links with less traffic.` : ''}${lost}`;
   }
-  const refused = [...picture.keys].some((key) => states.get(key)?.state === 'bad') ? ', starting with unavailable ones' : '';
-  return picture.hidden > 0 ? `Showing the ${count(picture.keys.size)} busiest of ${count(graph.names.size)} services${refused}. Search by name to see others.` : 'Arrows point from client to service. Rates are new connections per second across the cluster.';
+  const refused =
+      [...picture.keys].some((key) => states.get(key)?.state === 'bad') ? ', starting with unavailable ones' : '';
+  return picture.hidden > 0 ?
+      `Showing the ${count(picture.keys.size)} busiest of ${count(graph.names.size)} services${
+          refused}. Search by name to see others.` :
+      'Arrows point from client to service. Rates are new connections per second across the cluster.';
 }
 
 function show() {
@@ -189,7 +226,8 @@ function show() {
   byId('calls-picture').hidden = items.length === 0;
   const shown = new Set();  // an app can appear on both sides of the selected one
   const idOf = ({item: {key, id}}) => (!shown.has(key) && shown.add(key) ? key : id);
-  boxes.show(items.map((item) => ({item, x: item.x - size.width / 2, y: item.y - kBox.height / 2, width: size.width})), idOf);
+  boxes.show(
+      items.map((item) => ({item, x: item.x - size.width / 2, y: item.y - kBox.height / 2, width: size.width})), idOf);
   byId('calls-boxes').style.width = `${size.all}px`;
   byId('calls-boxes').style.height = `${size.height}px`;
   setText(byId('calls-note'), caption(picture));
@@ -201,28 +239,47 @@ function show() {
   setText(byId('calls-missed'), omissions);
 }
 
-byId('calls-more').addEventListener('click', () => { limit += kPage; show(); });
+byId('calls-more').addEventListener('click', () => {
+  limit += kPage;
+  show();
+});
 byId('calls-form').addEventListener('submit', (event) => {
   event.preventDefault();
   const found = findApp(graph, byId('calls-find').value);
-  setText(byId('calls-unknown'), found === undefined && byId('calls-find').value.trim() !== '' ? 'No service with that name has recent connections.' : '');
+  setText(
+      byId('calls-unknown'),
+      found === undefined && byId('calls-find').value.trim() !== '' ?
+          'No service with that name has recent connections.' :
+          '');
   if (found !== undefined) location.hash = linkToApp(found);
 });
 new ResizeObserver(() => show()).observe(byId('calls-inside'));
 
-/** `answer` is from /v1/calls, `vips` is from /v1/vips?since=, `app` is the app selected in the URL, and `idOf` translates names to IDs. */
+/**
+ * `answer` is from /v1/calls, `vips` is from /v1/vips?since=, `app` is the app selected in the URL, and `idOf`
+ * translates names to IDs.
+ */
 export async function showCalls(answer, vips, app, idOf) {
   await styled;
-  omissions = [...(answer.unheard ?? []).map(({node, why}) => `No data from node ${node}, which ${why}.`),
-    ...(answer.more > 0 ? [`${count(answer.more)} connections from the least active clients are omitted.`] : [])].join(' ');
+  omissions = [
+    ...(answer.unheard ?? []).map(({node, why}) => `No data from node ${node}, which ${why}.`),
+    ...(answer.more > 0 ? [`${count(answer.more)} connections from the least active clients are omitted.`] : [])
+  ].join(' ');
   graph = graphOf(answer.calls ?? [], idOf);
   states = statesOf(vips);
   const isOther = app !== requestedApp;
   requestedApp = app;
   if (isOther) limit = kPage;
-  chosen = graph.names.has(app) ? app : [...graph.names.keys()].find((key) => key.toLowerCase() === app?.toLowerCase()) ?? app;
-  byId('calls-names').replaceChildren(...[...graph.names.keys()].filter((key) => !key.includes(':')).sort().map((key) => make('option', {value: graph.names.get(key)})));
+  chosen = graph.names.has(app) ?
+      app :
+      [...graph.names.keys()].find((key) => key.toLowerCase() === app?.toLowerCase()) ?? app;
+  byId('calls-names')
+      .replaceChildren(
+          ...[...graph.names.keys()].filter((key) => !key.includes(':')).sort().map((key) => make('option', {
+                                                                                      value: graph.names.get(key)
+                                                                                    })));
   show();
   const own = byId('calls-boxes').querySelector('[data-chosen=true]');
-  if (isOther && own) byId('calls-picture').scrollLeft = own.offsetLeft - (byId('calls-picture').clientWidth - own.offsetWidth) / 2;
+  if (isOther && own)
+    byId('calls-picture').scrollLeft = own.offsetLeft - (byId('calls-picture').clientWidth - own.offsetWidth) / 2;
 }

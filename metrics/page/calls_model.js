@@ -1,9 +1,9 @@
 // The layout of the service map: which apps it shows, and where. No DOM access.
 
-export const kMaxApps = 16;    // in the overview
-const kMaxLines = 26;          // in the overview
-export const kMaxNeighbors = 9;   // in each column next to the selected app
-const kSweeps = 6;              // passes that reduce line crossings
+export const kMaxApps = 16;      // in the overview
+const kMaxLines = 26;            // in the overview
+export const kMaxNeighbors = 9;  // in each column next to the selected app
+const kSweeps = 6;               // passes that reduce line crossings
 
 const traffic = (call) => call.perSecond + call.open / 10;
 const byTraffic = (a, b) => traffic(b) - traffic(a) || (a.id < b.id ? -1 : 1);
@@ -16,11 +16,12 @@ const kDisplayNames = {
   denied: (name) => `${name} (denied)`,
   audited: (name) => `${name} (audited)`,
 };
-const displayName = ({kind, from}, idOf) => (kDisplayNames[kind] ?? kDisplayNames.app)(kind === 'process' ? String(from) : idOf(String(from)));
+const displayName = ({kind, from}, idOf) =>
+    (kDisplayNames[kind] ?? kDisplayNames.app)(kind === 'process' ? String(from) : idOf(String(from)));
 
 /**
- * Merges the calls between each pair of services into one link: {id, kind, from, to, open, perSecond, vias, nodes}. `names`
- * maps keys to display names. `idOf` translates an app's name to its ID.
+ * Merges the calls between each pair of services into one link: {id, kind, from, to, open, perSecond, vias, nodes}.
+ * `names` maps keys to display names. `idOf` translates an app's name to its ID.
  */
 export function graphOf(calls, idOf = String) {
   const names = new Map(), links = new Map();
@@ -31,7 +32,8 @@ export function graphOf(calls, idOf = String) {
     for (const to of apps) {
       names.set(to, idOf(to));
       const id = `${from}\n${to}`;
-      const link = links.get(id) ?? {id, kind: call.kind, from, to, open: 0, perSecond: 0, vias: new Set(), nodes: new Set()};
+      const link =
+          links.get(id) ?? {id, kind: call.kind, from, to, open: 0, perSecond: 0, vias: new Set(), nodes: new Set()};
       // The distribution among a VIP's apps is unknown, so assume equal shares.
       link.open += call.open / apps.length;
       link.perSecond += call.per_second / apps.length;
@@ -55,7 +57,7 @@ function pick({links}, before, broken) {
       if (wanted(from, to) && shown.size + more.length <= most) more.forEach((key) => shown.add(key));
     }
   };
-  take((from, to) => broken.has(to), kMaxApps / 2);
+  take((_from, to) => broken.has(to), kMaxApps / 2);
   take((from, to) => before.has(from) && before.has(to));
   take(() => true);
   return shown;
@@ -63,7 +65,8 @@ function pick({links}, before, broken) {
 
 /** Assigns columns so that each client is left of its services, ignoring links that would close a cycle. */
 function columnsOf(keys, links) {
-  const called = new Map([...keys].map((key) => [key, links.filter((link) => link.from === key && link.to !== key).map((link) => link.to)]));
+  const called = new Map([...keys].map(
+      (key) => [key, links.filter((link) => link.from === key && link.to !== key).map((link) => link.to)]));
   const column = new Map(), open = new Set(), order = [];
   const visit = (key) => {
     if (column.has(key) || open.has(key)) return;
@@ -78,7 +81,8 @@ function columnsOf(keys, links) {
   [...keys].sort((a, b) => Number(isCalled.has(a)) - Number(isCalled.has(b))).forEach(visit);
   const place = new Map(order.map((key, i) => [key, i]));
   for (const key of order) {
-    for (const to of called.get(key)) if (place.get(to) > place.get(key)) column.set(to, Math.max(column.get(to), column.get(key) + 1));
+    for (const to of called.get(key))
+      if (place.get(to) > place.get(key)) column.set(to, Math.max(column.get(to), column.get(key) + 1));
   }
   // Move each client next to its nearest service, to keep the lines short.
   for (const key of [...order].reverse()) {
@@ -107,7 +111,9 @@ function arrange(boxes, lines) {
       line.way[i + 1].neighbors.push(line.way[i]);
     }
   }
-  const number = () => columns.forEach((column) => column.forEach((item, i) => { item.row = (i + 0.5) / column.length; }));
+  const number = () => columns.forEach((column) => column.forEach((item, i) => {
+    item.row = (i + 0.5) / column.length;
+  }));
   number();
   for (let sweep = 0; sweep < kSweeps; ++sweep) {
     for (const column of sweep % 2 === 0 ? columns : [...columns].reverse()) {
@@ -116,7 +122,9 @@ function arrange(boxes, lines) {
         return [item, rows.length > 0 ? rows.reduce((sum, row) => sum + row, 0) / rows.length : item.row];
       }));
       column.sort((a, b) => middle.get(a) - middle.get(b));
-      column.forEach((item, i) => { item.row = (i + 0.5) / column.length; });
+      column.forEach((item, i) => {
+        item.row = (i + 0.5) / column.length;
+      });
     }
   }
   return {columns, lines};
@@ -127,7 +135,8 @@ const box = (key, column) => ({id: `${column} ${key}`, key, column, neighbors: [
 /** Lays out the busiest apps and the links among them. `hidden` counts the omitted apps. */
 export function overview(graph, before = new Set(), broken = new Set()) {
   const keys = pick(graph, before, broken);
-  const links = graph.links.filter((link) => keys.has(link.from) && keys.has(link.to) && link.from !== link.to).slice(0, kMaxLines);
+  const links = graph.links.filter((link) => keys.has(link.from) && keys.has(link.to) && link.from !== link.to)
+                    .slice(0, kMaxLines);
   const column = columnsOf(keys, links);
   const boxes = new Map([...keys].map((key) => [key, box(key, column.get(key))]));
   const lines = links.map((link) => ({link, from: boxes.get(link.from), to: boxes.get(link.to)}));
@@ -145,7 +154,10 @@ export function around(graph, chosen) {
       const at = near.get(link[own]);
       if (!at || link[other] === link[own] || link[other] === chosen) continue;
       if (!next.has(link[other])) {
-        if (next.size >= kMaxNeighbors) { ++hidden; continue; }
+        if (next.size >= kMaxNeighbors) {
+          ++hidden;
+          continue;
+        }
         next.set(link[other], box(link[other], column));
       }
       const end = next.get(link[other]);
@@ -168,6 +180,6 @@ export function findApp(graph, text) {
   if (wanted === '') return undefined;
   const all = [...graph.names.keys()].sort();
   return all.find((key) => [key, graph.names.get(key)].some((name) => name.toLowerCase() === wanted)) ??
-    all.find((key) => key.toLowerCase().startsWith(wanted)) ??
-    all.find((key) => graph.names.get(key).toLowerCase().includes(wanted));
+      all.find((key) => key.toLowerCase().startsWith(wanted)) ??
+      all.find((key) => graph.names.get(key).toLowerCase().includes(wanted));
 }

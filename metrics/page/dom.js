@@ -66,10 +66,13 @@ export class List {
     if (kept > 0) place(this.parent, rows.slice(0, kept), rows[kept].element);
   }
 
-  row(key) { return this.#rows.get(key); }
+  row(key) {
+    return this.#rows.get(key);
+  }
   /** Returns the key of the focused row. */
   focused() {
-    for (const [key, {element}] of this.#rows) if (element.contains(document.activeElement)) return key;
+    for (const [key, {element}] of this.#rows)
+      if (element.contains(document.activeElement)) return key;
     return undefined;
   }
 }

@@ -4,21 +4,29 @@ import {byId, kPage, List, make, more, setText, setAttr} from './dom.js';
 import {count, duration, levelOf, words} from './model.js';
 import {linkTo} from './place.js';
 
-const kExpiryWarning = 14 * 86_400; // s; the daemon warns at the same threshold
+const kExpiryWarning = 14 * 86_400;  // s; the daemon warns at the same threshold
 
 /** "2 of 3: host down (last resort)" */
 function instancesOf({usable, instances = [], status}) {
   const isLastResort = instances.some((instance) => instance.last_resort);
-  return `${count(usable)} of ${count(instances.length)}${status.state === 'ok' ? '' : `: ${words(status.reason)}`}${isLastResort ? ' (last resort)' : ''}`;
+  return `${count(usable)} of ${count(instances.length)}${status.state === 'ok' ? '' : `: ${words(status.reason)}`}${
+      isLastResort ? ' (last resort)' : ''}`;
 }
 
 /** Sorts failed routes first, then degraded routes, then by address. */
 function rowsOf(edge) {
   const rank = ({level}) => ['bad', 'warn', 'good', 'quiet'].indexOf(level);
-  return (edge.apps ?? []).map((app) => ({
-    key: `${app.app} ${app.port}`, addresses: app.routes.join(', '), app: String(app.app), instances: instancesOf(app), level: levelOf(app.status.state),
-    requests: app.sessions, errors: (app.responses?.['5xx'] ?? 0) + (app.connect_errors ?? 0),
-  })).sort((a, b) => rank(a) - rank(b) || (a.addresses < b.addresses ? -1 : 1));
+  return (edge.apps ?? [])
+      .map((app) => ({
+             key: `${app.app} ${app.port}`,
+             addresses: app.routes.join(', '),
+             app: String(app.app),
+             instances: instancesOf(app),
+             level: levelOf(app.status.state),
+             requests: app.sessions,
+             errors: (app.responses?.['5xx'] ?? 0) + (app.connect_errors ?? 0),
+           }))
+      .sort((a, b) => rank(a) - rank(b) || (a.addresses < b.addresses ? -1 : 1));
 }
 
 function appRow({app}) {
@@ -36,29 +44,43 @@ function appRow({app}) {
 
 /** Returns the certificates that expire soon, the earliest first. */
 function expiringSoon(edge, now) {
-  return (edge.certificates?.served ?? []).map((one) => ({...one, left: Date.parse(one.ends) / 1000 - now}))
-    .filter(({left}) => left < kExpiryWarning).sort((a, b) => a.left - b.left);
+  return (edge.certificates?.served ?? [])
+      .map((one) => ({...one, left: Date.parse(one.ends) / 1000 - now}))
+      .filter(({left}) => left < kExpiryWarning)
+      .sort((a, b) => a.left - b.left);
 }
 
 const apps = new List(byId('edge-rows'), appRow, byId('edge'));
 const certificates = new List(byId('edge-certificates'), () => {
   const element = make('li');
-  return {element, update: ({file, hosts, ends, left}) => setText(element,
-    `Certificate ${file} for ${(hosts ?? []).join(', ')} ${left > 0 ? `expires on ${ends} (in ${duration(left)})` : `expired on ${ends}`}`)};
+  return {
+    element,
+    update: ({file, hosts, ends, left}) => setText(
+        element,
+        `Certificate ${file} for ${(hosts ?? []).join(', ')} ${
+            left > 0 ? `expires on ${ends} (in ${duration(left)})` : `expired on ${ends}`}`)
+  };
 });
 const problems = new List(byId('edge-problems'), (text) => ({element: make('li', {}, text), update() {}}));
 
 /** Returns one line for each route conflict, and for each label, port or file that the edge node ignores. */
 function problemTexts(edge) {
   const texts = [...new Set([
-    ...(edge.shadowed ?? []).map(({app, what, goes_to: winner}) => `${app} receives no requests for ${what}: ${winner} takes precedence`),
-    ...(edge.problems ?? []).map(({app, label, what}) => `${app ? `${app}: ` : ''}${label} ${what}`)])];
+    ...(edge.shadowed ?? [])
+        .map(({app, what, goes_to: winner}) => `${app} receives no requests for ${what}: ${winner} takes precedence`),
+    ...(edge.problems ?? []).map(({app, label, what}) => `${app ? `${app}: ` : ''}${label} ${what}`)
+  ])];
   const kMaxShown = 10;
-  return texts.length <= kMaxShown ? texts : [...texts.slice(0, kMaxShown), `${count(texts.length - kMaxShown)} more. Run "muster edge" for the full list.`];
+  return texts.length <= kMaxShown ?
+      texts :
+      [...texts.slice(0, kMaxShown), `${count(texts.length - kMaxShown)} more. Run "muster edge" for the full list.`];
 }
 
 let limit = kPage, last = {};
-byId('edge-more').addEventListener('click', () => { limit += kPage; showEdge(last); });
+byId('edge-more').addEventListener('click', () => {
+  limit += kPage;
+  showEdge(last);
+});
 
 export function showEdge(edge) {
   last = edge;

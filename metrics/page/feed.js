@@ -22,7 +22,8 @@ export class VipFeed {
     if (Array.isArray(answer)) return answer;  // an older daemon sends the full list every time
     if (answer.all) this.#vips.clear();
     for (const id of answer.gone) this.#vips.delete(id);
-    for (const vip of answer.vips) this.#vips.set(vip.id, {...vip, connections: this.#vips.get(vip.id)?.connections ?? 0});
+    for (const vip of answer.vips)
+      this.#vips.set(vip.id, {...vip, connections: this.#vips.get(vip.id)?.connections ?? 0});
     let id = 0;
     for (let i = 0; i + 1 < answer.connections.length; i += 2) {
       id += answer.connections[i];

@@ -4,8 +4,8 @@ import {backendsOf} from './feed.js';
 import {hostOf} from './place.js';
 import {vipKey} from './rates.js';
 
-const kPoll = 2000;      // ms
-const kMaxPoll = 30_000; // ms; older data would wrongly look live
+const kPoll = 2000;       // ms
+const kMaxPoll = 30_000;  // ms; older data would wrongly look live
 
 /**
  * Returns the delay in ms before the next poll, given that the last one took `took` ms. Polling uses at most a tenth of
@@ -62,8 +62,13 @@ export function mergeAddresses(vips) {
     if (parts.length === 1) return parts[0];
     parts.sort((a, b) => byText(a.address, b.address));
     const worst = parts.reduce((a, b) => (kOrder[levelOf(b.state)] < kOrder[levelOf(a.state)] ? b : a));
-    return {...worst, ids: parts.map(({id}) => id), address: parts.map(({address}) => address).join(' '),
-      connections: parts.reduce((sum, {connections}) => sum + (connections ?? 0), 0), detailedBackends: parts.flatMap(backendsOf)};
+    return {
+      ...worst,
+      ids: parts.map(({id}) => id),
+      address: parts.map(({address}) => address).join(' '),
+      connections: parts.reduce((sum, {connections}) => sum + (connections ?? 0), 0),
+      detailedBackends: parts.flatMap(backendsOf)
+    };
   });
 }
 
@@ -85,8 +90,10 @@ export function nodeState(node) {
   const [state, text] = kNodeStates[node.status] ?? ['quiet', String(node.status)];
   const roles = [];
   if (node.self) roles.push('this node');
-  if (node.publisher) roles.push('publisher');
-  else if (node.observer) roles.push('standby');
+  if (node.publisher)
+    roles.push('publisher');
+  else if (node.observer)
+    roles.push('standby');
   if (state !== 'good') roles.unshift(text);
   const address = String((node.endpoints ?? [])[0] ?? node.id).replace(/:61420$/, '');
   return {state, text: roles.join(', '), address};
@@ -100,29 +107,55 @@ const detail = (text, since = '') => ({text, since});
  */
 export function health({status, nodes = null, answering, seen}) {
   if (!answering) {
-    return {level: 'bad', mark: '!', kind: 'unreachable', title: 'Daemon unreachable',
-      details: [detail('The kernel continues to balance connections with the last rules it received.',
-        seen === null ? 'No response yet' : `Last response ${duration(seen)} ago`)]};
+    return {
+      level: 'bad',
+      mark: '!',
+      kind: 'unreachable',
+      title: 'Daemon unreachable',
+      details: [detail(
+          'The kernel continues to balance connections with the last rules it received.',
+          seen === null ? 'No response yet' : `Last response ${duration(seen)} ago`)]
+    };
   }
   // The daemon determines the problems. An older daemon reports only readiness.
-  const found = (Array.isArray(status.problems) ? status.problems : [])
-    .map(({kind, text, since_seconds: since}) => ({kind: String(kind), text: String(text), since: Number.isFinite(since) ? `for ${duration(since)}` : ''}));
+  const found = (Array.isArray(status.problems) ? status.problems : []).map(({kind, text, since_seconds: since}) => ({
+                                                                              kind: String(kind),
+                                                                              text: String(text),
+                                                                              since: Number.isFinite(since) ?
+                                                                                  `for ${duration(since)}` :
+                                                                                  ''
+                                                                            }));
   if (!status.ready) {
     const reasons = (status.not_ready ?? []).map((reason) => detail(reason.charAt(0).toUpperCase() + reason.slice(1)));
-    return {level: 'bad', mark: '!', kind: 'not_ready', title: 'Not ready', details: found.length > 0 ? found : reasons};
+    return {
+      level: 'bad',
+      mark: '!',
+      kind: 'not_ready',
+      title: 'Not ready',
+      details: found.length > 0 ? found : reasons
+    };
   }
   if (found.length > 0) {
     const bad = status.problems.some((problem) => problem.level === 'bad');
-    return {level: bad ? 'bad' : 'warn', mark: '!', kind: bad ? 'unhealthy' : 'degraded', title: bad ? 'Unhealthy' : 'Degraded', details: found};
+    return {
+      level: bad ? 'bad' : 'warn',
+      mark: '!',
+      kind: bad ? 'unhealthy' : 'degraded',
+      title: bad ? 'Unhealthy' : 'Degraded',
+      details: found
+    };
   }
   const parts = [];
   const from = status.observation ?? {};
   const publisher = (nodes ?? []).find((node) => node.publisher && !node.self);
-  if (publisher) parts.push(`Cluster state from publisher ${nodeState(publisher).address}`);
-  else parts.push(from.master ? `Cluster state from Mesos master ${from.master}` : 'Cluster state is complete');
+  if (publisher)
+    parts.push(`Cluster state from publisher ${nodeState(publisher).address}`);
+  else
+    parts.push(from.master ? `Cluster state from Mesos master ${from.master}` : 'Cluster state is complete');
   if (status.agent?.source === 'agent') parts.push(`local tasks from Mesos agent ${status.agent.agent}`);
   if (status.lb?.driver && status.lb.driver !== 'off') parts.push(`driver ${status.lb.driver}`);
-  if (status.dns?.listen && status.dns.listen !== 'off') parts.push(`DNS on ${[].concat(status.dns.listen).join(', ')}`);
+  if (status.dns?.listen && status.dns.listen !== 'off')
+    parts.push(`DNS on ${[].concat(status.dns.listen).join(', ')}`);
   return {level: 'good', mark: '✓', kind: 'healthy', title: 'Healthy', details: [detail(`${parts.join('; ')}.`)]};
 }
 
@@ -135,7 +168,12 @@ export function selfTestFigure(status) {
   return {name: 'Self-test', value: `${passed} of ${tested.length}`, unit: `passed ${duration(age)} ago`};
 }
 
-const kOrder = {bad: 0, warn: 1, good: 2, quiet: 3};
+const kOrder = {
+  bad: 0,
+  warn: 1,
+  good: 2,
+  quiet: 3
+};
 const byText = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
 
 const wordsOf = (filter) => filter.toLowerCase().split(/\s+/).filter(Boolean);
@@ -145,36 +183,51 @@ const hasAll = (terms, parts) => {
 };
 
 /** Returns the names of a VIP's apps as in /v1/calls, where a static VIP is `db.external`. */
-export const callNames = (vip) => (vip.apps ?? []).map((app) => (shortName(vip).startsWith(`${app}.external:`) ? `${app}.external` : app));
+export const callNames = (vip) =>
+    (vip.apps ?? []).map((app) => (shortName(vip).startsWith(`${app}.external:`) ? `${app}.external` : app));
 
 /** Returns `web.marathon:80/tcp`, which identifies a VIP in links and in `/v1/tasks?vip=`. */
 export const vipLabel = (vip) => `${shortName(vip)}/${vip.protocol}`;
 
-const isOn = (vip, node) => (vip.nodes ?? []).includes(node) || backendsOf(vip).some((b) => hostOf(b.endpoint) === node);
+const isOn = (vip, node) =>
+    (vip.nodes ?? []).includes(node) || backendsOf(vip).some((b) => hostOf(b.endpoint) === node);
 
-/** Filters and sorts VIPs: the one selected in `place` first, then by rate if requested, then unhealthy first, then by name. */
+/**
+ * Filters and sorts VIPs: the one selected in `place` first, then by rate if requested, then unhealthy first, then by
+ * name.
+ */
 export function pickVips(vips, {filter, sort, rates, place = {}, idOf = String}) {
   const terms = wordsOf(filter);
   const isNamed = (vip) => place.vip !== undefined && vipLabel(vip) === place.vip;
-  const matches = (vip) => (!place.node || isOn(vip, place.node)) && (!place.app || (vip.apps ?? []).some((name) => name === place.app || idOf(name) === place.app)) &&
-    hasAll(terms, [vip.vip, vip.address, vip.protocol, ...(vip.apps ?? []), ...(vip.nodes ?? []), ...backendsOf(vip).map((b) => b.endpoint)]);
+  const matches = (vip) => (!place.node || isOn(vip, place.node)) &&
+      (!place.app || (vip.apps ?? []).some((name) => name === place.app || idOf(name) === place.app)) && hasAll(terms, [
+                             vip.vip, vip.address, vip.protocol, ...(vip.apps ?? []), ...(vip.nodes ?? []),
+                             ...backendsOf(vip).map((b) => b.endpoint)
+                           ]);
   const rows = vips.filter((vip) => isNamed(vip) || matches(vip))
-    .map((vip) => ({vip, state: vipState(vip), rate: rates.of(vipKey(vip)), named: isNamed(vip)}));
-  return rows.sort((a, b) => Number(b.named) - Number(a.named) || (sort === 'rate' ? (b.rate || 0) - (a.rate || 0) : 0) ||
-    kOrder[a.state.state] - kOrder[b.state.state] || byText(a.vip.vip, b.vip.vip) || byText(a.vip.protocol, b.vip.protocol));
+                   .map((vip) => ({vip, state: vipState(vip), rate: rates.of(vipKey(vip)), named: isNamed(vip)}));
+  return rows.sort(
+      (a, b) => Number(b.named) - Number(a.named) || (sort === 'rate' ? (b.rate || 0) - (a.rate || 0) : 0) ||
+          kOrder[a.state.state] - kOrder[b.state.state] || byText(a.vip.vip, b.vip.vip) ||
+          byText(a.vip.protocol, b.vip.protocol));
 }
 
 /** Returns the address by which tasks refer to a node: its Mesos agent's, or else its gossip address. */
-export const nodeHost = (node) => hostOf(/:\d+$/.test(node.agent ?? '') ? node.agent : (node.endpoints ?? [])[0] ?? node.id);
+export const nodeHost = (node) =>
+    hostOf(/:\d+$/.test(node.agent ?? '') ? node.agent : (node.endpoints ?? [])[0] ?? node.id);
 
 /** Filters and sorts nodes: the one selected in `place` first, then unhealthy first, then by role, then by address. */
 export function pickNodes(nodes, {filter = '', place = {}} = {}) {
   const number = (text) => text.replace(/\d+/g, (digits) => digits.padStart(5, '0'));
   const terms = wordsOf(filter);
-  return nodes.map((node) => ({node, state: nodeState(node), named: place.node !== undefined && nodeHost(node) === place.node}))
-    .filter(({node, state, named}) => named || hasAll(terms, [node.id, node.agent, node.version, state.text, node.status, ...(node.endpoints ?? [])]))
-    .sort((a, b) => Number(b.named) - Number(a.named) || kOrder[a.state.state] - kOrder[b.state.state] || roleRank(b.node) - roleRank(a.node) ||
-      byText(number(a.state.address), number(b.state.address)));
+  return nodes
+      .map((node) => ({node, state: nodeState(node), named: place.node !== undefined && nodeHost(node) === place.node}))
+      .filter(
+          ({node, state, named}) => named ||
+              hasAll(terms, [node.id, node.agent, node.version, state.text, node.status, ...(node.endpoints ?? [])]))
+      .sort(
+          (a, b) => Number(b.named) - Number(a.named) || kOrder[a.state.state] - kOrder[b.state.state] ||
+              roleRank(b.node) - roleRank(a.node) || byText(number(a.state.address), number(b.state.address)));
 }
 const roleRank = (node) => (node.self ? 4 : 0) + (node.publisher ? 2 : 0) + (node.observer ? 1 : 0);
 
@@ -186,6 +239,7 @@ export function stateAge({status, nodes}) {
   const age = status.observation?.last_event_seconds;
   if (Number.isFinite(age)) return {value: duration(age), unit: 'ago'};
   const publisher = (nodes ?? []).find((node) => node.publisher && !node.self);
-  if (publisher) return {value: duration(status.cluster?.age_seconds), unit: `ago, through ${nodeState(publisher).address}`};
+  if (publisher)
+    return {value: duration(status.cluster?.age_seconds), unit: `ago, through ${nodeState(publisher).address}`};
   return {value: '–', unit: 'none yet'};
 }

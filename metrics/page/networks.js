@@ -12,7 +12,8 @@ function stateOf(node, own, downHosts) {
   if (!node.takes_part) return {kind: 'daemon_down', text: 'daemon unreachable; routes are kept', bad: true};
   if (node.unresponsive) return {kind: 'unresponsive', text: 'no response through the tunnel', bad: true};
   if (node.full_sized === false) return {kind: 'mtu_too_small', text: 'path MTU too small', bad: true};
-  return node.full_sized ? {kind: 'ok', text: 'reachable', bad: false} : {kind: 'probing', text: 'MTU probe pending', bad: false};
+  return node.full_sized ? {kind: 'ok', text: 'reachable', bad: false} :
+                           {kind: 'probing', text: 'MTU probe pending', bad: false};
 }
 
 /** Describes the path to a node. Only a node with direct routing reports one. */
@@ -23,19 +24,29 @@ function pathOf({path}) {
 
 /** Returns one row per node and network, problems first. */
 function rowsOf(answer, members) {
-  const downHosts = new Set(members.filter(({status}) => status === 'host_down').flatMap(({endpoints = []}) => endpoints.map(hostOf)));
-  const rows = (answer.networks ?? []).flatMap((network) => (network.nodes ?? []).map((node) => ({
-    key: `${network.name} ${node.address}`, network: String(network.name), node: String(node.address),
-    subnets: (node.subnets ?? []).join(', '), used: node.used, mtu: node.mtu, state: stateOf(node, answer.address, downHosts),
-    path: pathOf(node),
-  })));
+  const downHosts = new Set(
+      members.filter(({status}) => status === 'host_down').flatMap(({endpoints = []}) => endpoints.map(hostOf)));
+  const rows = (answer.networks ??
+                []).flatMap((network) => (network.nodes ?? []).map((node) => ({
+                                                                     key: `${network.name} ${node.address}`,
+                                                                     network: String(network.name),
+                                                                     node: String(node.address),
+                                                                     subnets: (node.subnets ?? []).join(', '),
+                                                                     used: node.used,
+                                                                     mtu: node.mtu,
+                                                                     state: stateOf(node, answer.address, downHosts),
+                                                                     path: pathOf(node),
+                                                                   })));
   return rows.sort((a, b) => Number(b.state.bad) - Number(a.state.bad));
 }
 
 /** Describes the live nodes that do not participate. */
 function absentOf({too_old: old = [], without = []}) {
   const some = (nodes, why) => (nodes.length > 0 ? [`${why}: ${nodes.join(', ')}`] : []);
-  return [...some(old, 'Nodes whose muster version does not support overlay networks'), ...some(without, 'Nodes without an overlay network')].join('. ');
+  return [
+    ...some(old, 'Nodes whose muster version does not support overlay networks'),
+    ...some(without, 'Nodes without an overlay network')
+  ].join('. ');
 }
 
 function nodeRow() {
@@ -43,7 +54,8 @@ function nodeRow() {
   return {
     element: make('tr', {}, ...cells),
     update({network, node, subnets, used, mtu, state, path}) {
-      [network, node, subnets || 'none yet', count(used), mtu > 0 ? count(mtu) : '', state.text + path].forEach((text, i) => setText(cells[i], text));
+      [network, node, subnets || 'none yet', count(used), mtu > 0 ? count(mtu) : '', state.text + path].forEach(
+          (text, i) => setText(cells[i], text));
       setAttr(cells[5], 'data-kind', state.kind);
       setAttr(cells[5], 'class', state.bad ? 'state-drain' : '');
     },
@@ -52,7 +64,10 @@ function nodeRow() {
 
 const nodes = new List(byId('networks-rows'), nodeRow, byId('networks'));
 let limit = kPage, last = {}, lastMembers = [];
-byId('networks-more').addEventListener('click', () => { limit += kPage; showNetworks(last, lastMembers); });
+byId('networks-more').addEventListener('click', () => {
+  limit += kPage;
+  showNetworks(last, lastMembers);
+});
 
 /** `members` is the list from /v1/nodes, which distinguishes a dead host from a stopped daemon. */
 export function showNetworks(answer, members) {

@@ -17,8 +17,10 @@ function nodeRow() {
       setText(note, state.text);
       note.hidden = state.text === '';
       element.classList.toggle('named', named);
-      setAttr(element, 'title', [`id ${node.id}`, node.agent && `agent ${node.agent}`, node.version && `version ${node.version}`,
-        (node.endpoints ?? []).join(', ')].filter(Boolean).join('\n'));
+      setAttr(element, 'title', [
+        `id ${node.id}`, node.agent && `agent ${node.agent}`, node.version && `version ${node.version}`,
+        (node.endpoints ?? []).join(', ')
+      ].filter(Boolean).join('\n'));
     },
   };
 }
@@ -27,8 +29,14 @@ export class Nodes {
   #limit = kPage;
   constructor() {
     this.list = new List(byId('nodes-list'), nodeRow, byId('nodes'));
-    byId('nodes-more').addEventListener('click', () => { this.#limit += kPage; this.show(this.nodes); });
-    byId('nodes-filter').addEventListener('input', () => { this.#limit = kPage; this.show(this.nodes); });
+    byId('nodes-more').addEventListener('click', () => {
+      this.#limit += kPage;
+      this.show(this.nodes);
+    });
+    byId('nodes-filter').addEventListener('input', () => {
+      this.#limit = kPage;
+      this.show(this.nodes);
+    });
   }
 
   /** `nodes` is null if gossip is disabled. */
@@ -38,13 +46,18 @@ export class Nodes {
     const rows = pickNodes(nodes ?? [], {filter: byId('nodes-filter').value, place});
     this.list.show(rows.slice(0, this.#limit), (row) => row.node.id);
     const wanted = expectedNodes(nodes ?? []), alive = wanted.filter((node) => node.status === 'alive').length;
-    setText(byId('nodes-count'), nodes ? (alive === wanted.length ? count(alive) : `${count(alive)} of ${count(wanted.length)} alive`) : '');
+    setText(
+        byId('nodes-count'),
+        nodes ? (alive === wanted.length ? count(alive) : `${count(alive)} of ${count(wanted.length)} alive`) : '');
     byId('nodes-find').hidden = !nodes?.length;
     const empty = byId('nodes-empty');
     empty.hidden = rows.length > 0;
     setAttr(empty, 'data-reason', !nodes ? 'gossip_disabled' : 'no_match');
-    setText(empty, !nodes ? 'Gossip is disabled. This daemon connects to Mesos directly and does not track other nodes.'
-      : nodes.length > 0 ? 'No node matches the filter.' : 'No other nodes have been discovered.');
+    setText(
+        empty,
+        !nodes ? 'Gossip is disabled. This daemon connects to Mesos directly and does not track other nodes.' :
+            nodes.length > 0 ? 'No node matches the filter.' :
+                               'No other nodes have been discovered.');
     more(byId('nodes-more'), rows.length - this.#limit);
   }
 }

@@ -1,4 +1,5 @@
-// The entry point. While the page is visible, it polls the daemon every two seconds (see pause()) and renders the result.
+// The entry point. While the page is visible, it polls the daemon every two seconds (see pause()) and renders the
+// result.
 
 import {byId} from './dom.js';
 import {VipFeed} from './feed.js';
@@ -11,22 +12,23 @@ import {TaskList} from './task_list.js';
 import {showChanges, showFigures, showHealth, showLookup, showTop} from './view.js';
 import {Vips} from './vips.js';
 
-const kTimeout = 15_000;    // ms per request
-const kTypingPause = 250; // ms
+const kTimeout = 15_000;   // ms per request
+const kTypingPause = 250;  // ms
 const kMaxRecords = 100;
 
-const kTasksPause = 10_000; // ms; the list is long and rarely changes
-const kEdgePause = 5000;    // ms; each request queries HAProxy
-const kNetworksPause = 5000; // ms; rarely changes
-const kCallsPause = 4000;   // ms; each request queries all nodes
-const kAppsPause = 20_000;  // ms; the list is long and rarely changes
-const kQueryPause = 10_000; // ms; the diagnosis of an app and the policy query all nodes
+const kTasksPause = 10_000;   // ms; the list is long and rarely changes
+const kEdgePause = 5000;      // ms; each request queries HAProxy
+const kNetworksPause = 5000;  // ms; rarely changes
+const kCallsPause = 4000;     // ms; each request queries all nodes
+const kAppsPause = 20_000;    // ms; the list is long and rarely changes
+const kQueryPause = 10_000;   // ms; the diagnosis of an app and the policy query all nodes
 
 const rates = new Rates();
 const feed = new VipFeed();
 let appIds = new Map();  // by the names in /v1/vips, /v1/calls and /v1/policy
 const idOf = (name) => appIds.get(name) ?? name;
-const vipsView = new Vips(rates, (label) => get(`/v1/diagnosis/vips?vip=${encodeURIComponent(label)}`).catch(() => null), idOf);
+const vipsView =
+    new Vips(rates, (label) => get(`/v1/diagnosis/vips?vip=${encodeURIComponent(label)}`).catch(() => null), idOf);
 const nodesView = new Nodes();
 const taskList = new TaskList();
 let lastAnswer = null;  // ms
@@ -50,13 +52,21 @@ async function get(path) {
 }
 
 async function fetchState() {
-  const vipsRequest = get(feed.path(vipsView.open())).catch((error) => error);  // 503 while the cluster is not known yet
-  const [status, vips, nodes, changes] = await Promise.all([get('/v1/status'), vipsRequest, get('/v1/nodes'), get('/v1/changes')]);
+  const vipsRequest =
+      get(feed.path(vipsView.open())).catch((error) => error);  // 503 while the cluster is not known yet
+  const [status, vips, nodes, changes] =
+      await Promise.all([get('/v1/status'), vipsRequest, get('/v1/nodes'), get('/v1/changes')]);
   const known = status.cluster?.complete !== false;
   if (vips instanceof Error && known) throw vips;
   lastAnswer = Date.now();
   const alone = !Array.isArray(nodes?.nodes) || (nodes.nodes.length === 0 && status.gossip?.enabled === false);
-  latest = {status, vips: known && vips ? mergeAddresses(feed.take(vips)) : [], more: feed.more, nodes: alone ? null : nodes.nodes, changes: changes?.changes ?? null};
+  latest = {
+    status,
+    vips: known && vips ? mergeAddresses(feed.take(vips)) : [],
+    more: feed.more,
+    nodes: alone ? null : nodes.nodes,
+    changes: changes?.changes ?? null
+  };
   rates.take(lastAnswer / 1000, totals(latest.vips));
 }
 
@@ -78,12 +88,14 @@ async function refreshApps() {
     appIds = new Map();
     for (const {id, name} of apps) appIds.set(name, appIds.has(name) && appIds.get(name) !== id ? name : id);
   }
-  if (apps.length > 0 || !byId('apps-section').hidden) (await import('./apps.js')).showApps(apps, latest.status.impaired ?? []);
+  if (apps.length > 0 || !byId('apps-section').hidden)
+    (await import('./apps.js')).showApps(apps, latest.status.impaired ?? []);
 }
 
 /** Returns the app's diagnosis, for which the daemon tests the app's ports, or a message. */
 async function fetchApp(app) {
-  const reply = await fetch(`./v1/diagnosis/app?app=${encodeURIComponent(app)}&probe=true`, {signal: AbortSignal.timeout(kTimeout)});
+  const reply = await fetch(
+      `./v1/diagnosis/app?app=${encodeURIComponent(app)}&probe=true`, {signal: AbortSignal.timeout(kTimeout)});
   return reply.ok ? reply.json() : reply.text();
 }
 
@@ -139,7 +151,9 @@ async function refreshNetworks() {
 
 let callsFetchedAt = 0;  // ms
 async function refreshCalls() {
-  if (byId('calls-inside').hidden || !latest || latest.status.cluster?.complete === false || Date.now() - callsFetchedAt < kCallsPause) return;
+  if (byId('calls-inside').hidden || !latest || latest.status.cluster?.complete === false ||
+      Date.now() - callsFetchedAt < kCallsPause)
+    return;
   callsFetchedAt = Date.now();
   const [view, calls] = await Promise.all([import('./calls.js'), get('/v1/calls')]).catch(() => []);
   if (calls) view.showCalls(calls, latest.vips, place.calls, idOf);
@@ -174,8 +188,10 @@ function show(answering) {
   const seen = lastAnswer === null ? null : (Date.now() - lastAnswer) / 1000;
   const summary = health({...latest, answering, seen});
   for (const detail of summary.details) {
-    if (detail.kind !== undefined) detail.links = problemLinks(detail, latest);
-    else if (summary.kind === 'not_ready') detail.links = [runbookLink()];
+    if (detail.kind !== undefined)
+      detail.links = problemLinks(detail, latest);
+    else if (summary.kind === 'not_ready')
+      detail.links = [runbookLink()];
   }
   showHealth(summary);
   byId('fresh').textContent = answering ? 'live' : 'disconnected';
@@ -205,7 +221,9 @@ async function poll() {
     absent.clear();
   }
   show(answering);
-  const wait = answering && feed.more > 0 ? 0 : pause(isFirst ? 0 : Date.now() - began, answering);  // do not back off for the initial full list
+  const wait = answering && feed.more > 0 ?
+      0 :
+      pause(isFirst ? 0 : Date.now() - began, answering);  // do not back off for the initial full list
   timer = document.hidden ? null : setTimeout(poll, wait);
 }
 document.addEventListener('visibilitychange', () => {
@@ -230,9 +248,13 @@ async function lookup() {
   const exact = name.toLowerCase().replace(/\.$/, '');
   const isExact = (record) => record.name.replace(/\.$/, '') === exact;
   const found = [...answer.records].sort((a, b) => Number(isExact(b)) - Number(isExact(a)));
-  const more = answer.more ? ` Only the first ${kMaxRecords} are shown. Enter more of the name to narrow the search.` : '';
-  showLookup(found, found.length > 0 ? `${found.length} ${found.length === 1 ? 'record' : 'records'}.${more}`
-    : 'No matching records in the cluster zones. Queries for other zones are forwarded to the upstream servers.');
+  const more =
+      answer.more ? ` Only the first ${kMaxRecords} are shown. Enter more of the name to narrow the search.` : '';
+  showLookup(
+      found,
+      found.length > 0 ?
+          `${found.length} ${found.length === 1 ? 'record' : 'records'}.${more}` :
+          'No matching records in the cluster zones. Queries for other zones are forwarded to the upstream servers.');
 }
 let typing = null;
 byId('lookup-name').addEventListener('input', () => {

@@ -1,5 +1,5 @@
-// A "place" is the selection in the URL fragment, which makes a view shareable: #vip=web.marathon:80/tcp, #node=10.66.0.3,
-// #app=web, #task=web.3f2c, #calls=web.
+// A "place" is the selection in the URL fragment, which makes a view shareable: #vip=web.marathon:80/tcp,
+// #node=10.66.0.3, #app=web, #task=web.3f2c, #calls=web.
 
 const kKinds = ['vip', 'node', 'app', 'task', 'calls'];
 
@@ -21,8 +21,9 @@ export function readPlace(hash) {
 }
 
 export function linkTo(place) {
-  const parts = kKinds.filter((kind) => place[kind])
-    .map((kind) => `${kind}=${encodeURIComponent(place[kind]).replace(/%(3A|2F)/g, decodeURIComponent)}`);
+  const parts =
+      kKinds.filter((kind) => place[kind])
+          .map((kind) => `${kind}=${encodeURIComponent(place[kind]).replace(/%(3A|2F)/g, decodeURIComponent)}`);
   return `#${parts.join('&')}`;
 }
 

@@ -45,39 +45,63 @@ export const kRunbookSections = new Map(Object.entries({
   namespaces: kOverviewSection,
 }));
 
-const kVipsSection = {text: 'VIPs', href: '#vips'};
-const kNodesSection = {text: 'Nodes', href: '#nodes'};
+const kVipsSection = {
+  text: 'VIPs',
+  href: '#vips'
+};
+const kNodesSection = {
+  text: 'Nodes',
+  href: '#nodes'
+};
 /** The page section for a problem that mentions no VIP or node. Kinds that are not listed affect the local node. */
 const kPageSections = new Map(Object.entries({
-  vips_declared: kVipsSection, vips_single: kVipsSection, vips_empty: kVipsSection, tasks_held: kVipsSection,
-  cut_off: kNodesSection, gossip: kNodesSection, hosts_held: kNodesSection, nodes_down: kNodesSection,
-  cluster_conflict: kNodesSection, agents_unseen: kNodesSection, agents_untold: kNodesSection,
+  vips_declared: kVipsSection,
+  vips_single: kVipsSection,
+  vips_empty: kVipsSection,
+  tasks_held: kVipsSection,
+  cut_off: kNodesSection,
+  gossip: kNodesSection,
+  hosts_held: kNodesSection,
+  nodes_down: kNodesSection,
+  cluster_conflict: kNodesSection,
+  agents_unseen: kNodesSection,
+  agents_untold: kNodesSection,
   edge: {text: 'Ingress', href: '#edge'},
   route_shadowed: {text: 'Ingress', href: '#edge'},
   policy: {text: 'Network policy', href: '#policy'},
   networks: {text: 'Overlay networks', href: '#networks'},
 }));
 
-export const runbookLink = (kind) => ({text: 'Runbook', href: `runbook#${kRunbookSections.get(kind) ?? kOverviewSection}`});
+export const runbookLink = (kind) =>
+    ({text: 'Runbook', href: `runbook#${kRunbookSections.get(kind) ?? kOverviewSection}`});
 
 const vipLink = (label) => ({text: `VIP ${label}`, href: linkTo({vip: label})});
 const nodeLink = (host) => ({text: `Node ${host}`, href: linkTo({node: host})});
 
-/** Splits a message into words without surrounding punctuation. Matching whole words keeps 10.0.0.1 from matching 10.0.0.12. */
+/**
+ * Splits a message into words without surrounding punctuation. Matching whole words keeps 10.0.0.1 from
+ * matching 10.0.0.12.
+ */
 const identifiersIn = (text) => new Set(String(text).split(/[\s,;()"'`]+/).map((word) => word.replace(/[.:]$/, '')));
 
 /** Returns the VIPs whose label, name or address occurs in the problem's text. */
 function mentionedVips(problem, vips) {
   const words = identifiersIn(problem.text);
-  return vips.filter((vip) => [vipLabel(vip), shortName(vip), vip.vip, ...String(vip.address).split(' ')].some((name) => words.has(name)));
+  return vips.filter(
+      (vip) => [vipLabel(vip), shortName(vip), vip.vip, ...String(vip.address).split(' ')].some(
+          (name) => words.has(name)));
 }
 
 function mentionedNodes(problem, nodes) {
   const hosts = new Set([...identifiersIn(problem.text)].flatMap((word) => [word, hostOf(word)]));
-  return nodes.filter((node) => [nodeHost(node), ...(node.endpoints ?? []).map(hostOf)].some((host) => hosts.has(host)));
+  return nodes.filter(
+      (node) => [nodeHost(node), ...(node.endpoints ?? []).map(hostOf)].some((host) => hosts.has(host)));
 }
 
-/** Returns [{text, href}]: the affected VIPs and nodes, then the runbook section. Relies on identifiers only, not on wording. */
+/**
+ * Returns [{text, href}]: the affected VIPs and nodes, then the runbook section. Relies on identifiers only, not on
+ * wording.
+ */
 export function problemLinks(problem, {status, vips, nodes}) {
   const hosts = new Set(mentionedNodes(problem, nodes ?? []).map(nodeHost));
   const links = [...mentionedVips(problem, vips).map(vipLabel).map(vipLink), ...[...hosts].map(nodeLink)];

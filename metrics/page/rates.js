@@ -8,8 +8,8 @@ export const kPoints = 90;  // per sparkline: three minutes at one poll every tw
 const kMinPoints = 8;       // a shorter sparkline is not drawn
 
 /**
- * Connections per second of each VIP and backend. The daemon reads the kernel's counters at most every kStep seconds, so
- * the totals change in jumps, and a rate is measured between two jumps.
+ * Connections per second of each VIP and backend. The daemon reads the kernel's counters at most every kStep seconds,
+ * so the totals change in jumps, and a rate is measured between two jumps.
  */
 export class Rates {
   #series = new Map();  // key -> {last: total, jumps: [[time, total]…], points: [rate…]}
@@ -47,13 +47,17 @@ export class Rates {
   }
 
   /** Returns NaN if the rate is not known yet. */
-  of(key) { return this.#series.get(key)?.points.at(-1) ?? NaN; }
+  of(key) {
+    return this.#series.get(key)?.points.at(-1) ?? NaN;
+  }
   /** Returns the sum of the known rates, or NaN if none is known. */
   sum(keys) {
     const known = keys.map((key) => this.of(key)).filter(Number.isFinite);
     return known.length === 0 && keys.length > 0 ? NaN : known.reduce((sum, rate) => sum + rate, 0);
   }
-  points(key) { return this.#series.get(key)?.points ?? []; }
+  points(key) {
+    return this.#series.get(key)?.points ?? [];
+  }
 }
 
 export const vipKey = (vip) => `${vip.address}/${vip.protocol}`;
@@ -62,7 +66,8 @@ export const vipKey = (vip) => `${vip.address}/${vip.protocol}`;
 export function* totals(vips) {
   for (const vip of vips) {
     yield [vipKey(vip), vip.connections ?? 0];
-    for (const b of backendsOf(vip)) if (b.connections !== undefined) yield [`${vipKey(vip)} ${b.endpoint}`, b.connections];
+    for (const b of backendsOf(vip))
+      if (b.connections !== undefined) yield [`${vipKey(vip)} ${b.endpoint}`, b.connections];
   }
 }
 
@@ -72,5 +77,7 @@ export function sparkline(points) {
   const top = Math.max(...points, 1e-9);
   const step = 100 / (kPoints - 1);
   const start = 100 - (points.length - 1) * step;
-  return points.map((value, i) => `${i ? 'L' : 'M'}${(start + i * step).toFixed(1)} ${(22.5 - 21 * value / top).toFixed(1)}`).join('');
+  return points
+      .map((value, i) => `${i ? 'L' : 'M'}${(start + i * step).toFixed(1)} ${(22.5 - 21 * value / top).toFixed(1)}`)
+      .join('');
 }

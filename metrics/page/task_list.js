@@ -12,7 +12,9 @@ function taskRow() {
     element: make('tr', {}, ...cells),
     update(task) {
       const node = (task.agent_addresses ?? [])[0];
-      const places = [[task.id, {task: task.id}], [task.app, {app: task.app}], [node ?? task.agent_id, {node: node ?? task.agent_id}]];
+      const places = [
+        [task.id, {task: task.id}], [task.app, {app: task.app}], [node ?? task.agent_id, {node: node ?? task.agent_id}]
+      ];
       places.forEach(([text, place], i) => {
         (place.node ? setText : setWrappableText)(links[i], String(text));
         setAttr(links[i], 'href', linkTo(place));
@@ -20,7 +22,8 @@ function taskRow() {
       setText(cells[3], taskState(task));
       setText(cells[4], healthText(task));
       const vips = [...new Set((task.ports ?? []).flatMap((port) => port.vips ?? []))];
-      if (cells[5].textContent !== vips.map((vip) => `${vip} `).join('')) cells[5].replaceChildren(...vips.flatMap((vip) => [make('a', {href: linkTo({vip})}, ...wrappable(vip)), ' ']));
+      if (cells[5].textContent !== vips.map((vip) => `${vip} `).join(''))
+        cells[5].replaceChildren(...vips.flatMap((vip) => [make('a', {href: linkTo({vip})}, ...wrappable(vip)), ' ']));
     },
   };
 }
@@ -31,7 +34,10 @@ export class TaskList {
   #place = {};
   constructor() {
     this.list = new List(byId('tasks-rows'), taskRow, byId('tasks'));
-    byId('tasks-more').addEventListener('click', () => { this.#limit += kPage; this.show(this.#tasks); });
+    byId('tasks-more').addEventListener('click', () => {
+      this.#limit += kPage;
+      this.show(this.#tasks);
+    });
   }
 
   /** Returns the API path of the selected tasks, or null if nothing is selected. */
@@ -47,7 +53,10 @@ export class TaskList {
     this.#limit = kPage;
     const {node, app, task} = place;
     byId('tasks-section').hidden = !isNarrowed(place);
-    setText(byId('tasks-what'), [task && `Task ${task}`, app && `${task ? 'of' : 'Tasks of'} ${app}`, node && `${task || app ? 'on' : 'Tasks on'} ${node}`].filter(Boolean).join(' '));
+    setText(byId('tasks-what'), [
+      task && `Task ${task}`, app && `${task ? 'of' : 'Tasks of'} ${app}`,
+      node && `${task || app ? 'on' : 'Tasks on'} ${node}`
+    ].filter(Boolean).join(' '));
     this.show(null);
     if (isNarrowed(place)) byId('tasks').focus();
   }

@@ -22,7 +22,8 @@ export function showHealth({level, kind, mark, title, details}) {
   setText(byId('health-title'), title);
   const list = byId('health-details');
   while (list.children.length > details.length) list.lastChild.remove();
-  while (list.children.length < details.length) list.append(make('li', {}, make('span'), make('small'), make('span', {class: 'links'})));
+  while (list.children.length < details.length)
+    list.append(make('li', {}, make('span'), make('small'), make('span', {class: 'links'})));
   details.forEach(({text, since, links = []}, i) => {
     const [what, when, linkList] = list.children[i].children;
     setText(what, text);
@@ -35,14 +36,20 @@ export function showHealth({level, kind, mark, title, details}) {
 
 export function showTop(status) {
   const where = (status.node?.addresses ?? []).join(', ');
-  setText(byId('node'), [where && `node ${where}`, `version ${status.version}`, `up ${duration(status.uptime_seconds)}`].filter(Boolean).join(' · '));
+  setText(byId('node'), [
+    where && `node ${where}`, `version ${status.version}`, `up ${duration(status.uptime_seconds)}`
+  ].filter(Boolean).join(' · '));
 }
 
 const figures = new List(byId('figures'), () => {
   const name = make('dt'), value = make('span'), unit = make('small');
   return {
     element: make('div', {}, name, make('dd', {}, value, ' ', unit)),
-    update(figure) { setText(name, figure.name); setText(value, figure.value); setText(unit, figure.unit ?? ''); },
+    update(figure) {
+      setText(name, figure.name);
+      setText(value, figure.value);
+      setText(unit, figure.unit ?? '');
+    },
   };
 });
 
@@ -51,14 +58,27 @@ export function showFigures({status, vips, more, nodes, perSecond}) {
   const backends = more > 0 ? status.lb?.backends : vips.reduce((sum, vip) => sum + backendsOf(vip).length, 0);
   const rows = [
     {name: 'Connections', value: rate(perSecond), unit: 'per second'},
-    {name: 'VIPs', value: count(vips.length + more), unit: status.lb?.driver === 'off' ? 'load balancing is off' : `${count(backends)} ${backends === 1 ? 'backend' : 'backends'}`},
-    {name: 'Tasks', value: count(status.cluster?.tasks), unit: `on ${count(status.cluster?.agents)} ${status.cluster?.agents === 1 ? 'agent' : 'agents'}`},
+    {
+      name: 'VIPs',
+      value: count(vips.length + more),
+      unit: status.lb?.driver === 'off' ? 'load balancing is off' :
+                                          `${count(backends)} ${backends === 1 ? 'backend' : 'backends'}`
+    },
+    {
+      name: 'Tasks',
+      value: count(status.cluster?.tasks),
+      unit: `on ${count(status.cluster?.agents)} ${status.cluster?.agents === 1 ? 'agent' : 'agents'}`
+    },
     {name: 'DNS', value: count(status.dns?.names), unit: 'names'},
     {name: 'Mesos update', ...stateAge({status, nodes})},
   ];
   const wanted = expectedNodes(nodes ?? []);
   if (wanted.length > 0) {
-    rows.splice(3, 0, {name: 'Nodes', value: count(wanted.filter((n) => n.status === 'alive').length), unit: `of ${count(wanted.length)} alive`});
+    rows.splice(3, 0, {
+      name: 'Nodes',
+      value: count(wanted.filter((n) => n.status === 'alive').length),
+      unit: `of ${count(wanted.length)} alive`
+    });
   }
   const selfTest = selfTestFigure(status);
   if (selfTest) rows.push(selfTest);
@@ -67,13 +87,23 @@ export function showFigures({status, vips, more, nodes, perSecond}) {
 
 // Bidirectional marks, with which a name could reverse the surrounding text.
 const kBidiMarks = /[\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
-const kChangeStates = {joined: 'good', back: 'good', left: 'gone', draining: 'warn', ejected: 'warn'};
+const kChangeStates = {
+  joined: 'good',
+  back: 'good',
+  left: 'gone',
+  draining: 'warn',
+  ejected: 'warn'
+};
 const changes = new List(byId('changes-list'), (change) => {
   const when = make('time', {datetime: new Date(change.at * 1000).toISOString()});
   return {
-    element: make('li', {}, when, make('span', {class: 'dot', 'data-state': kChangeStates[change.what] ?? 'quiet', 'aria-hidden': 'true'}),
-      make('span', {}, String(change.text).replace(kBidiMarks, '\ufffd'))),
-    update({at, now}) { setText(when, `${duration(now - at)} ago`); },
+    element: make(
+        'li', {}, when,
+        make('span', {class: 'dot', 'data-state': kChangeStates[change.what] ?? 'quiet', 'aria-hidden': 'true'}),
+        make('span', {}, String(change.text).replace(kBidiMarks, '\ufffd'))),
+    update({at, now}) {
+      setText(when, `${duration(now - at)} ago`);
+    },
   };
 });
 
@@ -95,7 +125,8 @@ function dotted(text) {
 
 export function showLookup(records, note) {
   byId('lookup-scroll').hidden = records.length === 0;
-  byId('lookup-rows').replaceChildren(...records.map((record) => make('tr', {}, dotted(record.name),
-    make('td', {}, String(record.type)), dotted(record.data))));
+  byId('lookup-rows')
+      .replaceChildren(...records.map(
+          (record) => make('tr', {}, dotted(record.name), make('td', {}, String(record.type)), dotted(record.data))));
   setText(byId('lookup-note'), note);
 }

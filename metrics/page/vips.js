@@ -6,8 +6,8 @@ import {backendText, callNames, count, pickVips, rate, shortName, vipLabel} from
 import {linkTo} from './place.js';
 import {sparkline, vipKey} from './rates.js';
 
-const kMaxBlocks = 12;      // backend markers per VIP
-const kReportPause = 10_000; // ms between refreshes of an expanded VIP's diagnosis
+const kMaxBlocks = 12;        // backend markers per VIP
+const kReportPause = 10_000;  // ms between refreshes of an expanded VIP's diagnosis
 const kSvg = 'http://www.w3.org/2000/svg';
 
 /** Explanations for an empty list. A missing VIP has a message that includes its label. */
@@ -32,32 +32,49 @@ function backendRow() {
       setText(cells[1], backendText(backend));
       setText(cells[2], String(backend.why));
       setWrappableText(link, String(task || '–'));
-      if (task) setAttr(link, 'href', linkTo({task}));
-      else link.removeAttribute('href');
+      if (task)
+        setAttr(link, 'href', linkTo({task}));
+      else
+        link.removeAttribute('href');
       setText(cells[4], rate(perSecond));
       setText(cells[5], count(connections));
     },
   };
 }
 
-/** Creates the details of an expanded VIP. `loadReports(label)` resolves to the daemon's report on each address, or null. */
+/**
+ * Creates the details of an expanded VIP. `loadReports(label)` resolves to the daemon's report on each address, or
+ * null.
+ */
 function vipDetails(rates, loadReports) {
   const verdict = make('p', {class: 'ending'}), command = make('code'), link = make('a', {}, 'Link to this VIP');
   const callers = make('a', {}, 'Show in service map'), apps = make('span');
-  const note = make('p', {class: 'empty'}, 'For details, run ', command, ' on this node. ', link, ' ', callers, ' ', apps);
+  const note =
+      make('p', {class: 'empty'}, 'For details, run ', command, ' on this node. ', link, ' ', callers, ' ', apps);
   const appLinks = new List(apps, (app) => ({element: make('a', {href: linkTo({app})}, `App ${app}`), update() {}}));
   const body = make('tbody');
-  const table = make('table', {class: 'lines'}, make('thead', {}, make('tr', {},
-    ...['Backend', 'State', 'Reason', 'Task'].map((text) => make('th', {scope: 'col'}, text)),
-    ...['Connections/s', 'Total'].map((text) => make('th', {scope: 'col', class: 'num'}, text)))), body);
+  const table = make(
+      'table', {class: 'lines'},
+      make(
+          'thead', {},
+          make(
+              'tr', {}, ...['Backend', 'State', 'Reason', 'Task'].map((text) => make('th', {scope: 'col'}, text)),
+              ...['Connections/s', 'Total'].map((text) => make('th', {scope: 'col', class: 'num'}, text)))),
+      body);
   const list = new List(body, backendRow);
   let reports = [], loadedFor = null, loadedAt = 0, current = null;
 
   const draw = () => {
     const {vip} = current, counts = new Map(backendsOf(vip).map(({endpoint, connections}) => [endpoint, connections]));
-    const rows = reports.flatMap(({backends}) => backends)
-      .map((backend) => ({backend, connections: counts.get(backend.endpoint), perSecond: rates.of(`${vipKey(vip)} ${backend.endpoint}`)}));
-    list.show([...new Map(rows.map((row) => [row.backend.endpoint || row.backend.task, row])).values()], ({backend}) => backend.endpoint || backend.task);
+    const rows =
+        reports.flatMap(({backends}) => backends).map((backend) => ({
+                                                        backend,
+                                                        connections: counts.get(backend.endpoint),
+                                                        perSecond: rates.of(`${vipKey(vip)} ${backend.endpoint}`)
+                                                      }));
+    list.show(
+        [...new Map(rows.map((row) => [row.backend.endpoint || row.backend.task, row])).values()],
+        ({backend}) => backend.endpoint || backend.task);
     table.hidden = rows.length === 0;
     const status = reports.map((report) => report.status).find(({state}) => state !== 'ok');
     setText(verdict, status ? `${status.state}: ${status.cause}. Next step: ${status.next_step}.` : '');
@@ -68,7 +85,8 @@ function vipDetails(rates, loadReports) {
     appLinks.show([...new Set(reports.flatMap((report) => report.apps))], (app) => app);
   };
   return {
-    element: make('div', {class: 'inside', tabindex: '0', role: 'group', 'aria-label': 'Backends'}, verdict, table, note),
+    element:
+        make('div', {class: 'inside', tabindex: '0', role: 'group', 'aria-label': 'Backends'}, verdict, table, note),
     update(row) {
       current = row;
       draw();
@@ -91,25 +109,33 @@ function vipRow(rates, loadReports) {
   const reason = make('span', {class: 'reason'});
   const blocks = make('span', {class: 'blocks', 'aria-hidden': 'true'}), stateText = make('span');
   const svg = document.createElementNS(kSvg, 'svg'), line = document.createElementNS(kSvg, 'path');
-  for (const [key, value] of [['class', 'spark'], ['viewBox', '0 0 100 24'], ['preserveAspectRatio', 'none'], ['aria-hidden', 'true']]) svg.setAttribute(key, value);
+  for (const [key, value] of [
+           ['class', 'spark'], ['viewBox', '0 0 100 24'], ['preserveAspectRatio', 'none'], ['aria-hidden', 'true']])
+    svg.setAttribute(key, value);
   svg.append(line);
   const number = make('span');
-  const summary = make('summary', {}, dot, make('span', {class: 'vip'}, name, tail, ' ', reason), address,
-    make('span', {class: 'backs'}, blocks, stateText), svg, make('span', {class: 'rate'}, number, make('small', {}, ' /s')),
-    make('span', {class: 'turn', 'aria-hidden': 'true'}));
+  const summary = make(
+      'summary', {}, dot, make('span', {class: 'vip'}, name, tail, ' ', reason), address,
+      make('span', {class: 'backs'}, blocks, stateText), svg,
+      make('span', {class: 'rate'}, number, make('small', {}, ' /s')),
+      make('span', {class: 'turn', 'aria-hidden': 'true'}));
   const details = make('details', {}, summary);
   let current = null, shown = null;
   const fill = () => {
     if (!shown) details.append((shown = vipDetails(rates, loadReports)).element);
     shown.update(current);
   };
-  details.addEventListener('toggle', () => { if (details.open) fill(); });
+  details.addEventListener('toggle', () => {
+    if (details.open) fill();
+  });
   return {
     element: make('li', {}, details),
     summary,
     /** Returns the IDs of the VIP's addresses if it is expanded. */
     openIds: () => (details.open ? current.vip.ids ?? [current.vip.id] : []),
-    open() { details.open = true; },
+    open() {
+      details.open = true;
+    },
     update(row) {
       current = row;
       const {vip, state} = row;
@@ -146,23 +172,33 @@ export class Vips {
   #limit = kPage;
   #vips = [];
   #place = {};
-  #known = null;  // null until the first response
-  #more = 0;      // VIPs that have not been fetched yet
+  #known = null;   // null until the first response
+  #more = 0;       // VIPs that have not been fetched yet
   #wanted = null;  // the VIP selected in the URL, until it has been shown
   constructor(rates, loadReports, idOf) {
     this.idOf = idOf;
     this.rates = rates;
     this.list = new List(byId('vips-list'), () => vipRow(rates, loadReports), byId('vips'));
     for (const input of [byId('vips-filter'), ...document.querySelectorAll('input[name=sort]')]) {
-      input.addEventListener('input', () => { this.#limit = kPage; this.#draw(); });
+      input.addEventListener('input', () => {
+        this.#limit = kPage;
+        this.#draw();
+      });
     }
-    byId('vips-more').addEventListener('click', () => { this.#limit += kPage; this.#draw(); });
+    byId('vips-more').addEventListener('click', () => {
+      this.#limit += kPage;
+      this.#draw();
+    });
   }
 
   /** Returns the IDs of the expanded VIPs. */
-  open() { return this.#rows().flatMap((row) => row.openIds()); }
+  open() {
+    return this.#rows().flatMap((row) => row.openIds());
+  }
 
-  /** `known` is true if the daemon has a complete state. `more` is the number of VIPs that have not been fetched yet. */
+  /**
+   * `known` is true if the daemon has a complete state. `more` is the number of VIPs that have not been fetched yet.
+   */
   show(vips, known, more = 0) {
     this.#vips = vips;
     this.#known = known;
@@ -177,21 +213,30 @@ export class Vips {
     if (this.#known !== null) this.#draw();
   }
 
-  #rows() { return this.#vips.map((vip) => this.list.row(vipKey(vip))).filter(Boolean); }
+  #rows() {
+    return this.#vips.map((vip) => this.list.row(vipKey(vip))).filter(Boolean);
+  }
 
   #draw() {
     const sort = document.querySelector('input[name=sort]:checked').value;
-    const rows = pickVips(this.#vips, {filter: byId('vips-filter').value, sort, rates: this.rates, place: this.#place, idOf: this.idOf});
+    const rows = pickVips(
+        this.#vips, {filter: byId('vips-filter').value, sort, rates: this.rates, place: this.#place, idOf: this.idOf});
     const focused = this.list.focused();
     // Keep the focused row even if it has moved beyond the limit.
     const shown = rows.filter((row, i) => i < this.#limit || vipKey(row.vip) === focused);
     this.list.show(shown, (row) => vipKey(row.vip));
     const all = this.#vips.length + this.#more, isWhole = this.#more === 0;
-    setText(byId('vips-count'), rows.length === this.#vips.length ? count(all) : `${count(rows.length)} of ${count(all)}`);
-    const empty = byId('vips-empty'), isMissing = isWhole && this.#place.vip !== undefined && all > 0 && !rows[0]?.named;
+    setText(
+        byId('vips-count'), rows.length === this.#vips.length ? count(all) : `${count(rows.length)} of ${count(all)}`);
+    const empty = byId('vips-empty'),
+          isMissing = isWhole && this.#place.vip !== undefined && all > 0 && !rows[0]?.named;
     empty.hidden = rows.length > 0 && !isMissing;
     byId('vips-head').hidden = rows.length === 0;
-    const reason = isMissing ? 'missing' : !isWhole ? 'loading' : all > 0 ? 'no_match' : !this.#known ? 'no_state' : 'no_vips';
+    const reason = isMissing ? 'missing' :
+        !isWhole             ? 'loading' :
+        all > 0              ? 'no_match' :
+        !this.#known         ? 'no_state' :
+                               'no_vips';
     setAttr(empty, 'data-reason', reason);
     setText(empty, isMissing ? `VIP ${this.#place.vip} does not exist.` : kEmptyMessages[reason]);
     more(byId('vips-more'), rows.length - shown.length + (rows.length === this.#vips.length ? this.#more : 0));
