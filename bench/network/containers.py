@@ -9,6 +9,7 @@ from typing import Any, Iterator
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests"))
 overlay: Any = importlib.import_module("testkit.overlay")
 cni: Any = importlib.import_module("testkit.cni")
+waiting: Any = importlib.import_module("testkit.waiting")
 PORT = 7
 SANDBOXES: list[Any] = []  # they must be unmounted before their directories can be deleted
 
@@ -40,7 +41,10 @@ class Container:
 
 
 def has_converged(node: Any, count: int) -> bool:
-    output = node.get()
+    try:
+        output = node.get()
+    except waiting.NoResponse:  # the daemon is starting
+        return False
     known = [peer for network in output.get("networks", []) for peer in network["nodes"] if peer["subnets"]]
     return bool(output.get("works")) and len(known) == count and (node.directory / "network/node.json").exists()
 
