@@ -80,7 +80,7 @@ void Liveness::update(std::span<const Member> members, TimePoint now) {
   judge(now);
 }
 
-/// A dead host stays dead if its node ID appears at another address, as with a clone of its disk.
+/// A dead address stays dead if its node ID appears elsewhere, as when a running host changes it.
 /// A live member at the former address overrules the copy of the entry; see dead().
 void Liveness::keep_former_host(const Known& entry, const Member& member) {
   const Member& former = entry.member;

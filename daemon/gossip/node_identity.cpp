@@ -6,15 +6,31 @@
 
 #include <boost/asio/post.hpp>
 
+#include "daemon/gossip/saved_host.hpp"
 #include "gossip/core/types.hpp"
 
 namespace muster::daemon {
+namespace {
+
+SavedHost current_host(const Config& config) {
+  return {boot_id(), config.node.addresses()};
+}
+
+}  // namespace
 
 NodeIdentity::NodeIdentity(Runtime& runtime) : runtime_{runtime} {
   if (!runtime.config.gossip.enabled) return;
   const FoundIdentity found = load_identity(runtime.config.state.directory);
   if (!found.problem.empty()) spdlog::warn("gossip: {}", found.problem);
   identity_ = found.identity;
+  // With the saved ID, this node would replace the entry of the former host, and hide its failure.
+  const auto saved = load_host(runtime.config.state.directory);
+  if (!saved || !is_another_host(*saved, current_host(runtime.config))) return;
+  identity_ = new_identity();
+  spdlog::warn(
+      "gossip: the saved node ID belongs to {}, which is not an address of this host; the disk was "
+      "cloned or the host has moved, so this node joins with the new ID {}",
+      saved->addresses.front().to_string(), identity_.id.str());
 }
 
 /// Two runs must not share an epoch. The epoch is at least the Unix time in seconds, so if the disk
@@ -36,13 +52,18 @@ void NodeIdentity::set_epoch(std::uint32_t epoch) {
 }
 
 std::future<void> NodeIdentity::store() {
-  std::packaged_task<void()> job{
-      [directory = runtime_.config.state.directory, identity = identity_] {
-        if (const auto stored = store_identity(directory, identity); !stored) {
-          spdlog::warn("gossip: cannot write {}: {}", (directory / "node").string(),
-                       stored.error().message());
-        }
-      }};
+  std::packaged_task<void()> job{[directory = runtime_.config.state.directory, identity = identity_,
+                                  current = current_host(runtime_.config)] {
+    const auto warn = [&directory](const char* name, const Result<void>& failed) {
+      spdlog::warn("gossip: cannot write {}: {}", (directory / name).string(),
+                   failed.error().message());
+    };
+    // In the other order, a crash would assign the ID of a former host to this one.
+    if (const auto stored = store_identity(directory, identity); !stored) {
+      return warn("node", stored);
+    }
+    if (const auto stored = store_host(directory, current); !stored) warn("host", stored);
+  }};
   std::future<void> done = job.get_future();
   asio::post(runtime_.disk, [job = std::move(job)]() mutable { job(); });
   return done;

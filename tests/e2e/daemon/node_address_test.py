@@ -3,6 +3,7 @@
 import contextlib
 import socket
 import time
+import uuid
 
 import pytest
 
@@ -107,6 +108,67 @@ def test_node_rejoins_the_overlay_and_reports_containers_of_its_old_subnet(overl
     two.wait_for_problem(far.address)
     replacement = overlay.add_container(two, "9.0.101.")
     wait_until(lambda: near.reaches(replacement.address) and replacement.reaches(near.address), "a new container is reachable")
+
+
+@contextlib.contextmanager
+def another_boot(directory):
+    """Gives the daemons that start in this context a new boot ID."""
+    boot_id = directory / "boot_id"
+    boot_id.write_text(f"{uuid.uuid4()}\n")
+    with private_namespaces("mnt"):
+        run("mount", "--bind", boot_id, "/proc/sys/kernel/random/boot_id", check=True)
+        yield
+
+
+def node_id(node):
+    return node.get("/v1/status")["gossip"]["id"]
+
+
+def member_statuses(node):
+    return {member["endpoints"][0].partition(":")[0]: member["status"] for member in node.get("/v1/nodes")["nodes"]}
+
+
+def test_clone_of_a_failed_host_does_not_hide_the_failure(overlay):
+    one, two = overlay.nodes
+    config = GOSSIP + f'gossip.join = "{FIRST}"'
+    start(one, config)
+    start(two, config)
+    wait_until(lambda: member_statuses(one).get(two.address) == "alive", "the second node joins")
+    set_address(two, None)
+    two.kill()
+    wait_until(lambda: member_statuses(one)[two.address] == "host_down", "its host fails")
+
+    set_address(two, SECOND)
+    with another_boot(two.directory):
+        start(two, config)
+    wait_until(lambda: member_statuses(one).get(SECOND) == "alive", "the clone joins")
+    assert member_statuses(one) == {FIRST: "alive", two.address: "host_down", SECOND: "alive"}
+
+
+def test_node_id_changes_only_after_a_boot_without_the_former_address(node):
+    def boot(address, config=""):
+        node.stop()
+        set_address(node, address)
+        with another_boot(node.directory):
+            start(node, GOSSIP + config)
+
+    def id_at(address):
+        wait_until(lambda: resolve(node, THIS_NODE) == address, f"the node uses {address}")
+        return wait_until(lambda: node_id(node), "the daemon responds")
+
+    start(node, GOSSIP)
+    original = id_at(FIRST)
+    boot(None, f'node.address = "{FIRST}"')
+    set_address(node, FIRST)
+    assert id_at(FIRST) == original, "a configured address that arrives late"
+    boot(None)
+    set_address(node, FIRST)
+    assert id_at(FIRST) == original, "a late lease of the same address"
+    set_address(node, SECOND)
+    assert id_at(SECOND) == original, "a change without a boot"
+    boot(None)
+    set_address(node, FIRST)
+    assert id_at(FIRST) != original, "a late lease of another address"
 
 
 def test_gap_with_another_default_route_causes_no_restart(overlay, node):
