@@ -53,7 +53,7 @@ class Instance(Handler):
 class Node(EdgeNode):
     def __init__(self):
         super().__init__(CONFIG, edge_config='domains = {"reserved.example" = "/shop"}')
-        self.tasks, self.launched = {}, 0
+        self.tasks, self.completed, self.launched = {}, [], 0
 
     def launch(self, app):
         server = self.own(Server((NODE, 0), Instance))
@@ -61,6 +61,10 @@ class Node(EdgeNode):
         self.launched += 1
         task = mesos.task(f"{app}.{self.launched}", [mesos.port(server.server_port)], name=app, labels=mesos.labels(ingress_labels(**APPS[app])))
         self.tasks[app] = [*self.tasks.get(app, []), task]
+
+    def kill(self, app):
+        """Reports the app's tasks as killed. If they were only missing, the daemon would hold them."""
+        self.completed += [task | {"state": "TASK_KILLED"} for task in self.tasks.pop(app, [])]
 
     def wait_for_instances(self):
         expected = {f"/{app}": len(self.tasks.get(app, [])) for app in APPS}
@@ -79,7 +83,8 @@ def node():
         (node.additions / "defaults.cfg").write_text('log\tstdout format raw local0\nlog-format "custom %ST"\n')
         for app in (*APPS, "web", "cart"):
             node.launch(app)
-        node.own(mesos.StubMaster(lambda: mesos.state([mesos.agent(NODE)], sum(list(node.tasks.values()), []))))
+        node.own(mesos.StubMaster(lambda: mesos.state([mesos.agent(NODE)], sum(list(node.tasks.values()), []),
+                                                      completed_tasks=node.completed)))
         node.start()
         node.wait_for_instances()
         yield node
@@ -167,7 +172,7 @@ def test_reserved_domain_is_refused_and_reported(node):
 def test_app_without_tasks_returns_503_without_a_reload_and_after_a_restart(node):
     pid = node.haproxy_state()["pid"]
     for app in ("api", "admin", "main"):
-        del node.tasks[app]
+        node.kill(app)
     node.wait_for_instances()
     for restart in (False, True):
         if restart:
@@ -191,7 +196,7 @@ def test_random_instance_changes_send_no_request_to_another_app(node):
     routes = {"web": ("www.test", "/x"), "api": ("www.test", "/api"), "cart": ("www.test", "/cart"), "files": ("files.test", "/public/")}
     for _ in range(4):
         for app in [*routes, "admin", "bound", "tunnel"]:
-            node.tasks.pop(app, None)
+            node.kill(app)
             if choose.random() < 0.5:
                 node.launch(app)
 
