@@ -29,7 +29,7 @@ struct RouteMatch {
   bool by_host = false;  // otherwise by service port
   bool tls = false;      // the port expects TLS
   api::RouteLookup route;
-  std::string replaced_app;  // has no instances, so its canary receives all requests
+  std::string replaced_app;  // has no usable instance, so its canary receives all requests
   std::optional<std::uint64_t> canary_percent;
 };
 
@@ -42,7 +42,8 @@ RouteMatch match_route(const api::Edge& ingress, const Url& url) {
   const api::EdgeApp* const main = find_app(ingress, {route.app, route.port});
   const api::EdgeApp* const canary = find_app(ingress, {route.canary_app, route.canary_port});
   if (main == nullptr || canary == nullptr || count_serving(*canary) == 0) return match;
-  if (count_serving(*main) > 0) {
+  if (canary->standby && !main->standby) return match;
+  if (count_serving(*main) > 0 && canary->standby == main->standby) {
     match.canary_percent = canary->canary_percent;
   } else {
     match.replaced_app = std::exchange(route.app, route.canary_app);

@@ -29,6 +29,10 @@ void Canaries::attach(std::size_t primary, Route& route) const {
   const Claim* const canary = find(primary);
   if (canary == nullptr) return;
   route.canary = Canary{canary->to, *canary->rules->canary_percent};
+  // HAProxy cannot tell a last resort from a usable instance.
+  const Availability main = claims_[primary]->rules->availability;
+  if (canary->rules->availability == main) return;
+  route.canary->percent = canary->rules->availability < main ? 100 : 0;
 }
 
 }  // namespace muster::edge

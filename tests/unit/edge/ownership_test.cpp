@@ -346,6 +346,28 @@ TEST_CASE("edge ownership: other groups cannot take or alter the routes of a res
   }
 }
 
+TEST_CASE("edge ownership: a canary and its main app use a last resort only if neither is usable") {
+  Site site;
+  Task main = site.launch("/web", {{"VHOST", "a.org"}});
+  Task canary = site.launch("/beta", {{"VHOST", "a.org"}, {"CANARY_PERCENT", "30"}});
+  const auto percent = [&site] { return site.apps.routes().find("a.org", "/")->canary->percent; };
+  const auto set_state = [&site](Task& task, TaskState state) {
+    task.state = state;
+    site.update(task);
+  };
+  CHECK(percent() == 30);
+  set_state(canary, TaskState::killing);
+  CHECK(percent() == 0);
+  set_state(main, TaskState::killing);
+  CHECK(percent() == 30);
+  set_state(canary, TaskState::running);
+  CHECK(percent() == 100);
+  set_state(main, TaskState::running);
+  CHECK(percent() == 30);
+  site.apps.set_connect_failures({{canary.ports[0].endpoints[0], ConnectFailure::timeout}});
+  CHECK(percent() == 0);
+}
+
 TEST_CASE("edge ownership: a label that affects another app is reported with both names") {
   Site site;
   site.launch("/web", {{"VHOST", "www.a.org"}});
