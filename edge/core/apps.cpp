@@ -369,7 +369,7 @@ void Apps::update_app(const Key& key, std::set<std::string>& stale) {
     apps_.erase(key);
     return;
   }
-  app.versions = TaskVersions{app.name, *app.source, app.tasks, scope_, app.rules};
+  app.rules = app.versions.update(app.name, *app.source, app.tasks, scope_);
   index_protected_vips(key, app, stale);
   canary_access_.add(app.name, app.rules, stale);
   members_[app.rules.name].insert(key);

@@ -44,6 +44,10 @@ class PortMatcher {
     // A port that both versions have under one name is not any other port.
     drop_named(unmatched_, wanted_, own_);
     drop_named(candidates_, own_, wanted_);
+    match_if([this](const PortRules& a, const PortRules& b) {
+      return a.hosts.empty() && b.index < own_.service_ports.size() &&
+             a.port == own_.service_ports[b.index] && may_be_same(a, b);
+    });
     match_if([this, all = unmatched_, own = candidates_](const PortRules& a, const PortRules& b) {
       const Ports left = of_same_kind(all, a);
       const Ports right = of_same_kind(own, a);

@@ -16,13 +16,14 @@ namespace muster::edge {
 struct VersionPorts {
   const std::vector<PortRules>& exposed;
   const std::vector<std::string>& names;  // of all ports, by index; empty if unnamed or unknown
+  std::vector<Port> service_ports{};      // by index; empty if unknown
 };
 
 /// Maps port indexes of one version to those of another.
 using PortMap = std::map<std::size_t, std::size_t>;
 
 /// Returns the port of `own` that serves each port of `wanted`, if there is one. It is always an
-/// exposed port. Ports match by route, then by name, and then by position.
+/// exposed port. Ports match by route, by name, by service port, and then by position.
 PortMap match_ports(const VersionPorts& wanted, const VersionPorts& own);
 
 }  // namespace muster::edge

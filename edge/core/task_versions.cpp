@@ -45,8 +45,8 @@ bool has_edge_labels(const Labels& labels) {
   return std::ranges::any_of(labels, [](const auto& label) { return is_edge_label(label.first); });
 }
 
-TaskVersions::TaskVersions(const std::string& app, const Task& source, const Tasks& tasks,
-                           const Scope& scope, AppRules& rules) {
+AppRules TaskVersions::update(const std::string& app, const Task& source, const Tasks& tasks,
+                              const Scope& scope) {
   const Labels& labels = labels_of(source);
   const std::size_t declared = source.app->service_ports.size();
   // A publisher that predates the ingress omits the labels of all tasks.
@@ -70,21 +70,27 @@ TaskVersions::TaskVersions(const std::string& app, const Task& source, const Tas
   const std::vector<TaskPort>& ports = current != nullptr ? current->ports
                                        : declared == 0    ? source.ports
                                                           : none;
-  rules = read_rules(app, labels, source.app->service_ports, ports, scope);
+  AppRules rules = read_rules(app, labels, source.app->service_ports, ports, scope);
   const auto indexed = indexed_ports(ports, declared);
-  if (current != nullptr) port_names_ = names_of(indexed);
+  port_names_ = current != nullptr ? names_of(indexed) : std::vector<std::string>{};
   port_names_.resize(std::max(indexed.size(), declared));
+  service_ports_[declared] = source.app->service_ports;
 
+  other_versions_.clear();
   std::map<std::pair<Shared<Labels>, std::vector<std::string>>, PortMap> versions;
   for (const Task* task : others) {
     const auto [version, is_new] =
         versions.try_emplace({task->edge_labels, names_of(indexed_ports(task->ports))});
     if (is_new) {
-      version->second = match_ports({rules.ports, port_names_},
-                                    {exposed_ports(app, *task, scope), version->first.second});
+      const std::vector<std::string>& names = version->first.second;
+      version->second = match_ports(
+          {rules.ports, port_names_},
+          {exposed_ports(app, *task, scope), names,
+           names.size() == declared ? std::vector<Port>{} : service_ports_[names.size()]});
     }
     other_versions_.emplace(key_of(*task), version->second);
   }
+  return rules;
 }
 
 const TaskPort* TaskVersions::find_port(const Task& task, std::size_t index) const {

@@ -22,10 +22,8 @@ bool has_edge_labels(const Labels&);
 /// An app's rules, and the ports at which its tasks serve them.
 class TaskVersions {
  public:
-  TaskVersions() = default;
-  /// `source` provides the labels that apply. `rules` receives their parsed form.
-  TaskVersions(const std::string& app, const Task& source, const Tasks&, const Scope&,
-               AppRules& rules);
+  /// Matches the tasks' ports. `source` provides the labels that apply. Returns their parsed form.
+  AppRules update(const std::string& app, const Task& source, const Tasks&, const Scope&);
 
   /// Returns the task's port for a port index of the rules, or null if it has none.
   const TaskPort* find_port(const Task&, std::size_t index) const;
@@ -37,6 +35,9 @@ class TaskVersions {
  private:
   std::vector<std::string> port_names_;
   std::map<TaskKey, PortMap> other_versions_;
+  /// Tasks do not report their service ports, so these are from the last definition that had each
+  /// number of ports.
+  std::map<std::size_t, std::vector<Port>> service_ports_;
 };
 
 }  // namespace muster::edge

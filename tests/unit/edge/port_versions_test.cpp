@@ -100,6 +100,32 @@ TEST_CASE("edge port versions: a route reaches the corresponding port of an old 
   }
 }
 
+TEST_CASE(
+    "edge port versions: a service port keeps its task port when the number of ports changes") {
+  struct Row {
+    std::string ports;
+    std::vector<Port> before, after;  // service ports
+    std::vector<int> served;          // the old task's port for each of `after`
+  };
+  const Port a = port(10000);
+  const Port b = port(10001);
+  for (const Row& row : {Row{"admin http", {a, b}, {b}, {1}}, Row{"- -", {a, b}, {b}, {1}},
+                         Row{"- -", {a, b}, {a}, {0}}, Row{"-", {a}, {b, a}, {-1, 0}}}) {
+    INFO(row.ports);
+    Task old = task_of_version("/web", 1, {row.ports, {}});
+    Cluster cluster;
+    Apps apps{{{"external"}}};
+    for (const auto& service_ports : {row.before, row.after, row.after}) {
+      old.app = Shared{MarathonApp{"/web", service_ports, *old.edge_labels}};
+      cluster.put(old);
+      apps.apply(cluster.take());
+    }
+    for (std::size_t i = 0; i < row.after.size(); ++i) {
+      CHECK(served_index(apps, {"/web", i}) == row.served[i]);
+    }
+  }
+}
+
 TEST_CASE("edge port versions: members of a deployment group may order their ports differently") {
   Cluster cluster;
   cluster.put(
