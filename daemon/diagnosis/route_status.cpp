@@ -77,6 +77,23 @@ api::Diagnosis diagnose_omission(const api::EdgeApp& app, edge::Omission omissio
       "no task is running: the tasks keep ending, or the scheduler has not replaced them");
 }
 
+/// Returns nothing unless an error of the edge node, such as invalid access rules, closes the
+/// ports.
+std::optional<api::Diagnosis> diagnose_closed_ports(const api::EdgeApp& app,
+                                                    const api::HaproxyStatus& haproxy) {
+  const auto is_open = [&haproxy](std::uint64_t port) {
+    return std::ranges::count(haproxy.open_ports, port) > 0;
+  };
+  const bool serves_hosts = is_open(haproxy.http_port) || is_open(haproxy.https_port);
+  const bool is_served =
+      app.hosts.empty() ? !app.service_port || is_open(*app.service_port) : serves_hosts;
+  if (is_served || haproxy.last_error.empty()) return std::nullopt;
+  return api::Diagnosis{.state = "failed",
+                        .reason = "edge",
+                        .cause = haproxy.last_error,
+                        .next_step = "Correct the error that `muster edge` shows on the edge node"};
+}
+
 api::Diagnosis route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
                              const InstanceTally& instances, edge::Omission omission) {
   if (!ingress.haproxy.answers) {
@@ -105,6 +122,7 @@ api::Diagnosis route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
                      Reason::route_rejected,
                      "the service port is closed: " + app.service_port_error);
   }
+  if (const auto closed = diagnose_closed_ports(app, ingress.haproxy)) return *closed;
   api::Diagnosis verdict = instances.verdict("instance");
   if (verdict.has_failed() || (!app.waits_for_reload && app.without_slot == 0)) return verdict;
   return diagnosis(Severity::degraded, Reason::reload_pending,

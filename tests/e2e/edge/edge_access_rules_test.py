@@ -52,6 +52,7 @@ def test_damaged_list_keeps_the_running_rules_and_closes_the_ports_after_a_crash
     wait_until(restarts, "the service ports open, because tcp.cfg is not affected", interval=0.5)
     wait_until(lambda: node.haproxy_state()["answers"], "the daemon connects to HAProxy")
     assert not is_listening(80) and not is_listening(9091) and health() == 503
+    assert {one["app"]: one["status"]["state"] for one in node.state()["apps"]}["/web"] == "failed"
 
     addresses.write_text(CLIENT)
     wait_until(lambda: health() == 200, "the repair is noticed")
@@ -69,6 +70,7 @@ def test_first_version_with_a_typo_closes_only_its_own_ports(node):
     assert not is_listening(SERVICE_PORT) and health() == 503
     assert node.haproxy_state()["open_ports"] == [80, 9091]
     assert line_mentions(node.muster("edge"), "closed", "tcp.cfg")
+    assert {one["app"]: one["status"]["state"] for one in node.state()["apps"]}["/db"] == "failed"
 
 
 def test_lines_take_effect_or_are_reported(node):
