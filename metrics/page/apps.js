@@ -67,6 +67,11 @@ function instanceLine({task, node, endpoints, usable, why}) {
           make('small', {}, make('a', {href: linkTo({task})}, ...wrappable(task)))));
 }
 
+function labelLine({name, value, hidden}) {
+  if (value !== '') return line(mono(name), ': ', mono(value));
+  return line(mono(name), hidden ? ' (value not shown)' : ' (empty)');
+}
+
 /** Returns [title, lines] for each part of the app's diagnosis. */
 function partsOf(app) {
   return [
@@ -75,10 +80,7 @@ function partsOf(app) {
       app.findings.length > 0 ? app.findings.map(findingLine) :
                                 [statusLine(app.status, `${app.usable} of ${app.total} instances usable`)]
     ],
-    [
-      'Labels',
-      app.labels.map(({name, value}) => line(mono(name), value === '' ? ' (value not shown)' : ': ', mono(value)))
-    ],
+    ['Labels', app.labels.map(labelLine)],
     ['DNS names', app.names.map(({name, use}) => line(mono(name), `: ${use}`))],
     ['Instances', app.instances.map(instanceLine)],
     [
