@@ -197,7 +197,7 @@ TEST_CASE("edge ownership: a route moves before its last server is disabled") {
   proxy.adopt_haproxy_state(haproxy.found());
   haproxy.execute(proxy.reconcile(site.apps, false));
   CHECK(proxy.consume_reassigned_backends().empty());
-  old.state = TaskState::killing;
+  old.health = Health::unhealthy;
   site.update(old);
   for (const std::string& command : proxy.reconcile(site.apps, false)) {
     haproxy.execute({command});
