@@ -12,7 +12,8 @@ const denial = {from: 'web.green', source: 'green-web', to: 'db.blue', port: 543
 
 const app = (id) => ({
   app: id, status: diagnosis('failed', 'label_misspelled'), findings: [diagnosis('failed', 'label_misspelled'), {...diagnosis('degraded', 'unhealthy'), cause: evil}],
-  labels: [{name: 'HAPROXY_0_AUTH', value: '', hidden: true}, {name: 'HAPROXY_0_PATH', value: '', hidden: false}, {name: evil, value: evil}], names: [{name: 'web-green.marathon.mesos', use: 'the address of each task'}],
+  labels: [{name: 'HAPROXY_0_AUTH', value: '', hidden: true}, {name: 'HAPROXY_0_PATH', value: '', hidden: false}, {name: evil, value: evil}],
+  names: [{name: 'web-green.marathon.mesos', use: 'the address of each task'}],
   instances: [{task: 'green_web.instance-6e739b39-01ae-11f2-bc19-20f5e5faf309._app.1', node: '10.66.0.1', endpoints: [], usable: false, reason: 'unhealthy', why: 'running, unhealthy'}],
   usable: 0, total: 1, vips: [report(vip('web.marathon'))], policy: [{group: 'green-web', allow: '', enforced: true}], denied: [denial], unheard: [],
   routes: [{routes: ['www.example.org'], nodes: ['10.66.0.1'], usable: 1, total: 1, status: diagnosis('failed', 'route_shadowed')}],
