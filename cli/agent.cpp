@@ -16,6 +16,7 @@
 #include "config/own_address.hpp"
 #include "config/paths.hpp"
 #include "daemon/daemon.hpp"
+#include "daemon/gossip/publishers.hpp"
 #include "daemon/logging.hpp"
 #include "daemon/validate.hpp"
 #include "daemon/version.hpp"
@@ -68,13 +69,33 @@ void check_sandbox(Config& config) {
   }
 }
 
+/// Returns an error if this observer has a signing key that does not let it publish, or else an
+/// empty string. An observer without a signing key is a valid way to configure a follower.
+std::string signing_key_error(const Config& config) {
+  const bool is_observer = config.mesos.has_masters() && config.mesos.observer != "no";
+  if (!config.gossip.enabled || !is_observer || config.gossip.signing_key_file.empty()) return {};
+  const daemon::Publishers publishers{config, NodeId{}};
+  if (publishers.hindrance().empty()) return {};
+  return "this node cannot become the publisher: " + publishers.hindrance() +
+         "; add the key to gossip.publishers on all nodes, or remove gossip.signing_key_file";
+}
+
+void print_validation(const std::string& config_file, const std::vector<std::string>& set) {
+  const std::vector<std::string> warnings = validate_config(config_file, set);
+  std::printf("%s: valid\n", config_file.c_str());
+  for (const std::string& warning : warnings) {
+    std::printf("  warning: %s\n", printable(warning).c_str());
+  }
+}
+
 /// Without the control socket, the daemon cannot report its result, so the file is validated here.
 int reload_by_signal(pid_t daemon, const std::string& config_file) {
   if (::kill(daemon, SIGHUP) != 0) {
     return complain("cannot signal the daemon (pid " + std::to_string(daemon) +
                     "): " + errno_code().message());
   }
-  return check_config(config_file, {});
+  print_validation(config_file, {});
+  return 0;
 }
 
 }  // namespace
@@ -114,12 +135,10 @@ std::vector<std::string> validate_config(const std::string& config_file,
 }
 
 int check_config(const std::string& config_file, const std::vector<std::string>& set) {
-  const std::vector<std::string> warnings = validate_config(config_file, set);
-  std::printf("%s: valid\n", config_file.c_str());
-  for (const std::string& warning : warnings) {
-    std::printf("  warning: %s\n", printable(warning).c_str());
-  }
-  return 0;
+  print_validation(config_file, set);
+  const std::string error =
+      signing_key_error(config::load_config(config_file, config::Overrides::from_environment(set)));
+  return error.empty() ? 0 : complain(error);
 }
 
 int reload(const std::string& config_file, pid_t daemon) {

@@ -148,13 +148,17 @@ class CommandTable {
         add("check",
             "Check that this host can run muster, and suggest fixes\n"
             "Run as root to test the drivers. Exits with 1 if the daemon, its overlay network or "
-            "its Docker setup cannot work, and with 2 if the configuration is invalid.",
+            "its Docker setup cannot work, or if the running daemon has no cluster state. Exits "
+            "with 2 if the configuration is invalid.",
             {"check"});
     check.config();
     check.json();
 
-    auto check_config =
-        add("check-config", "Validate a configuration file", {"check-config muster.toml"});
+    auto check_config = add("check-config",
+                            "Validate a configuration file\n"
+                            "Exits with 2 if the file is invalid, and with 1 if gossip.publishers "
+                            "omits the signing key of this observer.",
+                            {"check-config muster.toml"});
     check_config.positional("file", given_.config_file, "Same as --config")
         ->excludes(check_config.config());
     check_config.overrides();

@@ -36,6 +36,8 @@ class Scheduler {
   virtual bool is_suspended(const FrameworkId& framework, const std::string& id) const = 0;
   /// Returns all such apps. The definitions are valid until the next update.
   virtual std::vector<std::pair<FrameworkId, const MarathonApp*>> suspended_apps() const = 0;
+  /// Returns the IDs of the apps that should have instances, but have no task.
+  virtual std::vector<std::string> apps_without_tasks() const = 0;
   /// Returns true if find_app() knows the apps of this framework.
   virtual bool has_app_list(const FrameworkId& framework) const = 0;
   /// Returns the reason for each task that the scheduler's checks exclude from new connections.

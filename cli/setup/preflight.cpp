@@ -1,10 +1,12 @@
 #include "cli/setup/preflight.hpp"
 
 #include <algorithm>
+#include <chrono>
 #include <cstdio>
 #include <filesystem>
 #include <iterator>
 #include <string_view>
+#include <thread>
 #include <unistd.h>
 #include <utility>
 
@@ -109,6 +111,25 @@ void check_queues(CheckOutput& out) {
 std::optional<api::Status> local_daemon_status(const Config& config) {
   auto status = cli::fetch_or_empty<api::Status>({.daemon = http_address(config)}, "/v1/status");
   if (!status.ready && status.not_ready.empty()) return std::nullopt;  // not muster's response
+  return status;
+}
+
+bool reports_no_state(const api::Status& status) {
+  return std::ranges::count(status.problems, "no_state", &api::Problem::kind) > 0;
+}
+
+// A daemon that has just started has no cluster state yet, which is no fault. Waits until it either
+// has the state or reports the problem no_state, and returns its status.
+std::optional<api::Status> settled_daemon_status(const Config& config) {
+  constexpr std::chrono::seconds kMaxWait{30};  // longer than the delay of no_state
+  constexpr std::chrono::milliseconds kPollInterval{200};
+  const auto deadline = std::chrono::steady_clock::now() + kMaxWait;
+  auto status = local_daemon_status(config);
+  while (status && !status->cluster.complete && !reports_no_state(*status) &&
+         std::chrono::steady_clock::now() < deadline) {
+    std::this_thread::sleep_for(kPollInterval);
+    status = local_daemon_status(config);
+  }
   return status;
 }
 
@@ -225,7 +246,7 @@ int preflight(const std::string& config_file, bool json,
   const bool overlay_works = show_section("overlay networks", check_networks(given), out);
   const std::vector<PreflightResult> docker = check_docker(given);
   const bool docker_works = show_section("docker", docker, out);
-  const auto status = local_daemon_status(given);
+  const auto status = settled_daemon_status(given);
   const bool ports = check_ports(given, status, out);
   const bool address = check_own_address(given, out);
   if (!config_file.empty() && std::filesystem::exists(config_file, ignored)) {
@@ -246,6 +267,8 @@ int preflight(const std::string& config_file, bool json,
   show_problems_here(status, out);
   const bool balances = !given.lb.enabled || !taken.empty();
   std::string verdict = "muster can run here" + (taken.empty() ? "" : ", with driver " + taken);
+  const bool lacks_state = status && !status->cluster.complete;
+  if (lacks_state) verdict += ", but the running daemon has no cluster state";
   if (!overlay_works) verdict += ", but the overlay network has problems";
   const auto is_good = [](const PreflightResult& one) {
     return one.level == PreflightResult::Level::good;
@@ -259,7 +282,8 @@ int preflight(const std::string& config_file, bool json,
   }
   if (!ports) verdict = "muster cannot start here: another process is using a required port";
   if (!address) verdict = "muster cannot run here: node.address is not a local address";
-  return out.finish(balances && ports && address && overlay_works && docker_works, verdict);
+  const bool can_run = balances && ports && address && overlay_works && docker_works;
+  return out.finish(can_run && !lacks_state, verdict);
 }
 
 }  // namespace muster::cli

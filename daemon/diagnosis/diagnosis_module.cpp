@@ -161,6 +161,9 @@ void DiagnosisModule::add_status(api::Status& status, TimePoint /*now*/) const {
       entries.push_back({"", label, std::string{to_string(reason)}, failures.backends});
     }
   }
+  for (std::string& app : modules_.scheduler.apps_without_tasks()) {
+    entries.push_back({std::move(app), "", std::string{to_string(Reason::no_tasks)}, 0});
+  }
   std::ranges::move(modules_.edge.rejected_apps(), std::back_inserter(entries));
   std::ranges::stable_sort(entries, {},
                            [](const auto& entry) { return parse_reason(entry.reason); });

@@ -41,6 +41,7 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   const MarathonApp* find_app(const FrameworkId& framework, const std::string& id) const override;
   bool is_suspended(const FrameworkId& framework, const std::string& id) const override;
   std::vector<std::pair<FrameworkId, const MarathonApp*>> suspended_apps() const override;
+  std::vector<std::string> apps_without_tasks() const override;
   bool has_app_list(const FrameworkId& framework) const override;
   std::map<TaskKey, std::string> health_reasons() const override;
   std::optional<std::size_t> configured_instances(

@@ -1,5 +1,6 @@
 """The command line's help, options and output, against a stub daemon on loopback."""
 
+import concurrent.futures
 import json
 import os
 import re
@@ -11,7 +12,7 @@ import urllib.parse
 
 import pytest
 
-from testkit import LIMIT, MUSTER, has_step, require_programs, run
+from testkit import LIMIT, MUSTER, has_step, require_programs, run, wait_until
 from testkit.certificates import P256, self_signed
 from testkit.web import Handler, Server
 
@@ -166,16 +167,25 @@ class TestArguments:
             assert "no_such_key" in expect(USAGE, "check-config", *option, invalid).stderr
         assert "--config" in expect(USAGE, "check-config", valid, "--config", valid).stderr
 
-    def test_log_messages_of_a_command_go_to_stderr(self, stub, directory):
+    @pytest.fixture
+    def unlisted_node(self, stub, directory):
+        """Returns a function that writes the file of a node whose key is not in gossip.publishers."""
         keys = [expect(SUCCESS, "keys", "new").stdout for _ in range(2)]
         for name, text in {"gossip.key": "ab" * 32, "signing.key": keys[0]}.items():
             (directory / name).write_text(text)
             (directory / name).chmod(0o600)
         other = run(MUSTER, "keys", "public", input=keys[1], check=True).stdout.strip()
-        settings = (f'[gossip]\nlisten = "127.0.0.1:61420"\nkey_file = "{directory}/gossip.key"\n'
-                    f'signing_key_file = "{directory}/signing.key"\npublishers = ["{other}"]\n')
-        done = expect(SUCCESS, "check-config", stub.write_config(directory / "muster.toml", settings))
+        settings = f'[gossip]\nlisten = "127.0.0.1:61420"\nkey_file = "{directory}/gossip.key"\npublishers = ["{other}"]\n'
+        return lambda more="": stub.write_config(directory / "muster.toml", settings + more)
+
+    def test_log_messages_of_a_command_go_to_stderr(self, unlisted_node):
+        done = expect(SUCCESS, "check-config", unlisted_node())
         assert "publisher" in done.stderr and "publisher" not in done.stdout, done
+
+    def test_check_config_fails_for_an_observer_whose_signing_key_is_not_listed(self, unlisted_node):
+        file = unlisted_node('signing_key_file = "signing.key"\n')
+        assert "gossip.signing_key_file" in expect(FAILURE, "check-config", file).stderr
+        expect(SUCCESS, "check-config", file, "--set", "mesos.observer=no")
 
 
 class TestOutput:
@@ -271,6 +281,20 @@ class TestCheck:
         output = run_check(SUCCESS, "enabled = false")
         assert stub.address in output
         assert self.sections_with_missing(output) == []
+
+    def test_daemon_without_cluster_state_fails_the_check(self, stub, run_check):
+        stub.responses["/v1/status"] = {"ready": False, "not_ready": ["no state"], "cluster": {"complete": False},
+                                        "problems": [{"kind": "no_state", "level": "bad", "text": "the master is unreachable"}]}
+        assert "the master is unreachable" in run_check(FAILURE, "enabled = false")
+
+    def test_check_waits_for_the_state_of_a_daemon_that_has_just_started(self, stub, run_check):
+        ready = stub.responses["/v1/status"]
+        stub.responses["/v1/status"] = {"ready": False, "not_ready": ["no state"], "cluster": {"complete": False}, "problems": []}
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            output = pool.submit(run_check, SUCCESS, "enabled = false")
+            wait_until(lambda: stub.requests.count("/v1/status") >= 2, "the check asks again")
+            stub.responses["/v1/status"] = ready
+            assert "not ready" not in output.result()
 
     def test_port_of_another_server_is_a_conflict(self, stub, run_check):
         stub.responses["/v1/status"] = {"service": "other"}

@@ -58,6 +58,7 @@ FAULTY = [
     labeled("/taken", HAPROXY_GROUP="external", HAPROXY_0_PORT="8123"),
     exposed("/reports", "reports.example.org", HAPROXY_0_BACKEND_HTTP_OPTIONS="  timeout server 200\n")
     | {"cmd": "exec muster-dev serve --http $PORT0 --delay-ms 900"},
+    app("/crashing", 1, cmd="exit 1", backoffSeconds=3000, maxLaunchDelaySeconds=3600),
 ]
 WEB = app(labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "www.example.org"})
 SINGLE = app("/single", 1, unreachableStrategy="disabled",
@@ -153,6 +154,7 @@ FAULTY_APPS = [
     Incident("/sick", "unhealthy", "failed", "status vip"),
     Incident("/slow", "health_pending", "failed", "status vip"),
     Incident("/closed", "connection_refused", "failed", "status vip"),
+    Incident("/crashing", "no_tasks", "failed", "status"),
     Incident("/noport", "label_invalid", "failed", "status vip", node=None),
     Incident("/misplaced", "label_invalid", "failed", "status vip", node=None),
     Incident("/shop/typo", "label_misspelled", "failed", "status vip", node=None),
