@@ -6,7 +6,7 @@ namespace muster::config {
 void read_marathon(Section marathon, Config::Marathon& out) {
   marathon.each_text("urls", "URLs like \"http://10.0.0.1:8080\"",
                      {"HTTP(S) URLs of all instances of each Marathon. Enables [Marathon health "
-                      "checks](../guides/vips.md); one node connects for the cluster",
+                      "checks](../guides/mesos.md#marathon); one node connects for the cluster",
                       "none"},
                      [&](const std::string& text) -> Verdict {
                        // A parse error quotes the whole URL, which would reveal a password.

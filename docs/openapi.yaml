@@ -1075,7 +1075,7 @@ components:
       required: [kind, level, text, since_seconds]
       properties:
         kind:
-          description: Identifier of the problem, explained under "Problem kinds" in runbook.md.
+          description: Identifier of the problem, explained under "Problem kinds" in reference/problems.md.
           type: string
           enum: [address, no_state, kernel, self_test, left_behind, rules_changed, dns, cluster_conflict, cut_off, gossip, state_old, agent_silent, marathon,
             tasks_held, hosts_held, nodes_down, agents_unseen, agents_untold, vips_declared, vips_single, vips_empty, edge, route_shadowed,
@@ -1643,7 +1643,7 @@ components:
           type: string
           enum: [degraded, failed]
         reason:
-          description: A [reason code](runbook.md#reason-codes).
+          description: A [reason code](reference/problems.md#reason-codes).
           type: string
         usable:
           description: Number of usable backends.
@@ -1739,7 +1739,7 @@ components:
           description: App ID, such as `/shop/api`.
           type: string
         reason:
-          description: "`ok`, or the [reason code](runbook.md#reason-codes) for a task that is out of service."
+          description: "`ok`, or the [reason code](reference/problems.md#reason-codes) for a task that is out of service."
           type: string
 
     Diagnosis:
@@ -1752,7 +1752,7 @@ components:
           type: string
           enum: [ok, inactive, degraded, failed]
         reason:
-          description: "`ok`, a [reason code](runbook.md#reason-codes), or the kind of a problem of this node. New codes may be added."
+          description: "`ok`, a [reason code](reference/problems.md#reason-codes), or the kind of a problem of this node. New codes may be added."
           type: string
         cause:
           description: The cause in words; empty if the state is `ok`.
@@ -1773,7 +1773,7 @@ components:
           description: VIP label; empty for an app.
           type: string
         reason:
-          description: A [reason code](runbook.md#reason-codes).
+          description: A [reason code](reference/problems.md#reason-codes).
           type: string
         count:
           description: Number of tasks or backends; 0 if the whole app is affected.
@@ -1804,7 +1804,7 @@ components:
           description: Addresses of the task's host.
           type: string
         reason:
-          description: A [reason code](runbook.md#reason-codes).
+          description: A [reason code](reference/problems.md#reason-codes).
           type: string
         last_resort:
           description: True if the backend receives connections although it fails, because the other backends fail too.
@@ -1922,7 +1922,7 @@ components:
           description: True if the task can receive traffic.
           type: boolean
         reason:
-          description: A [reason code](runbook.md#reason-codes).
+          description: A [reason code](reference/problems.md#reason-codes).
           type: string
         why:
           description: The condition in words.
@@ -2353,7 +2353,7 @@ components:
                 type: string
                 enum: [in, rests, unfit, host down, agent unreachable, drained, replaced]
               reason:
-                description: A [reason code](runbook.md#reason-codes).
+                description: A [reason code](reference/problems.md#reason-codes).
                 type: string
               last_resort:
                 description: True if the instance receives requests only because no other instance is usable.

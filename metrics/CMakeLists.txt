@@ -20,7 +20,7 @@ set(page_files)
 foreach(name index.html page.css calls.css runbook.css icon.svg apps.js policy.js calls.js calls_model.js dom.js edge.js feed.js model.js networks.js nodes.js page.js place.js problems.js rates.js task_list.js tasks.js view.js vips.js)
   list(APPEND page_files ${CMAKE_CURRENT_SOURCE_DIR}/page/${name})
 endforeach()
-list(APPEND page_files ${PROJECT_SOURCE_DIR}/docs/runbook.md)
+list(APPEND page_files ${PROJECT_SOURCE_DIR}/docs/runbook.md ${PROJECT_SOURCE_DIR}/docs/reference/problems.md)
 set(page_source ${CMAKE_CURRENT_BINARY_DIR}/page_files.cpp)
 add_custom_command(OUTPUT ${page_source}
   COMMAND ${CMAKE_COMMAND} -DOUT=${page_source} -DHEADER=metrics/page/page.hpp

@@ -10,7 +10,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests"))
 from testkit.mesos import FRAMEWORK_ID  # noqa: E402
 from testkit.mesos_stream import StreamingMaster, task, value  # noqa: E402
 
-GRACE_SECONDS = 1.0  # from SIGTERM to exit, as docs/guides/vips.md advises
+GRACE_SECONDS = 1.0  # from SIGTERM to exit, as docs/guides/deployments.md advises
 
 
 def host_of(app: int) -> str:

@@ -4,6 +4,8 @@
 #include <string>
 #include <string_view>
 
+#include <boost/algorithm/string/replace.hpp>
+
 #include "metrics/markdown.hpp"
 #include "metrics/page/page.hpp"
 
@@ -36,18 +38,32 @@ them under <code>/usr/share/doc/muster/</code>.</p></footer>
 </html>
 )";
 
-std::string html_of(std::string_view runbook) {
-  return kRunbookHeader + render_markdown(runbook) + kRunbookFooter;
+/// Both pages have this heading. From there on, runbook.md only links to the tables of problems.md.
+constexpr std::string_view kTablesHeading = "\n## Problem kinds\n";
+
+std::string_view embedded_page(std::string_view name) {
+  const auto& files = embedded_files();
+  const auto file = std::ranges::find(files, name, &EmbeddedFile::name);
+  return file == files.end() ? std::string_view{} : file->content;
+}
+
+/// Returns the runbook with the tables in place of its links to them, so that it is complete
+/// without the other pages of the manual.
+std::string runbook_with_tables() {
+  const std::string_view runbook = embedded_page("runbook.md");
+  const std::string_view problems = embedded_page("problems.md");
+  std::string tables{problems.substr(std::min(problems.find(kTablesHeading), problems.size()))};
+  boost::algorithm::replace_all(tables, "](../runbook.md#", "](#");
+  boost::algorithm::replace_all(tables, "](../", "](");
+  return std::string{runbook.substr(0, runbook.find(kTablesHeading))} + tables;
 }
 
 }  // namespace
 
 HttpResponse runbook_response() {
-  const auto& files = embedded_files();
-  const auto runbook = std::ranges::find(files, "runbook.md", &EmbeddedFile::name);
   return {200,
           "text/html; charset=utf-8",
-          html_of(runbook == files.end() ? std::string_view{} : runbook->content),
+          kRunbookHeader + render_markdown(runbook_with_tables()) + kRunbookFooter,
           {{"Content-Security-Policy", kRunbookPolicy},
            {"X-Content-Type-Options", "nosniff"},
            {"Referrer-Policy", "no-referrer"},

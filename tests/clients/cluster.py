@@ -10,7 +10,7 @@ from testkit import LIMIT, checks, find_program, poll, require_programs
 from testkit.cluster import Cluster as DevCluster
 
 ZONE = "marathon.l4lb.thisdcos.directory"
-# A task told to end goes on answering for a moment, as docs/guides/vips.md advises: the nodes learn of its
+# A task told to end goes on answering for a moment, as docs/guides/deployments.md advises: the nodes learn of its
 # end at the same time as it does. Longer than advised: a server may need a second for a connection
 # that it has accepted, where it shares two processors with a cluster.
 LINGER = "trap 'sleep 4; kill -TERM $p' TERM; while kill -0 $p 2>/dev/null; do wait $p; done"

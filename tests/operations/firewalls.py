@@ -1,4 +1,4 @@
-"""Common host firewalls, as shell scripts. Each one opens the ports that docs/guides/install.md lists."""
+"""Common host firewalls, as shell scripts. Each one opens the ports that docs/reference/requirements.md lists."""
 
 FIREWALLS = {
     # Like ufw: incoming and forwarded packets are dropped by default.

@@ -9,7 +9,7 @@ from testkit import SOURCE, run
 PACK = SOURCE / "deploy/package/pack"
 
 
-@pytest.mark.parametrize("file", ["README.md", "docs/guides/install.md", "deploy/Containerfile", "deploy/release"])
+@pytest.mark.parametrize("file", ["README.md", "docs/basics/cluster.md", "deploy/Containerfile", "deploy/release"])
 def test_instructions_install_the_dependencies_of_every_driver(file):
     before_build = (SOURCE / file).read_text().partition("--target deb")[0]
     sections = re.findall(r"deploy/install-deps((?: [a-z]+)+)", before_build)[-1].split()

@@ -1,7 +1,7 @@
 """Names outside the cluster resolve through muster as they do with glibc alone.
 
 Each row runs in its own namespaces, with the same lookups against the servers in resolv.conf, against muster alone, and
-with the resolv.conf that `muster resolv install` writes. docs/guides/dns.md lists the deliberate differences.
+with the resolv.conf that `muster resolv install` writes. dns/README.md lists the deliberate differences.
 """
 
 import concurrent.futures

@@ -12,7 +12,7 @@ from testkit.cluster import WEB_APP, Cluster
 from testkit.logs import watch_log
 
 HOST = "www.example.org"
-# As docs/guides/vips.md advises, a task keeps serving for a moment after SIGTERM.
+# As docs/guides/deployments.md advises, a task keeps serving for a moment after SIGTERM.
 GRACEFUL_APP = {**WEB_APP, "taskKillGracePeriodSeconds": 15,
                 "cmd": "muster-dev serve --http $PORT0 & p=$!; trap 'sleep 2; kill -TERM $p' TERM; "
                        "while kill -0 $p 2>/dev/null; do wait $p; done"}

@@ -316,3 +316,9 @@ def test_alerts_clear_after_the_faults_and_no_other_alert_fires(cluster, fault_p
     if "MusterUpstreamsFail" in expected:  # the probes of these upstreams time out, too
         expected.add("MusterUpstreamUnusable")
     assert [alert for alert in cluster.alert_history(fault_period["began"]) if alert[0] not in expected] == []
+
+
+def test_served_runbook_contains_the_tables_of_the_reference(cluster):
+    runbook = cluster.output(1, "curl", "-s", "http://localhost:61421/runbook")
+    assert runbook.count('id="reason-codes"') == 1 and "<code>label_misspelled</code>" in runbook
+    assert '<a href="#stale-or-missing-state"><code>no_state</code></a>' in runbook
