@@ -24,6 +24,23 @@ AppFile read(const std::string& text) {
   return std::move(*result);
 }
 
+/// Returns the JSON blocks of a page that are objects with an app ID. They need not be valid.
+std::vector<std::string> definitions_in(const fs::path& path) {
+  constexpr std::string_view kStart = "```json\n";
+  std::ifstream file{path};
+  const std::string page{std::istreambuf_iterator<char>{file}, {}};
+  std::vector<std::string> definitions;
+  for (auto at = page.find(kStart); at != std::string::npos; at = page.find(kStart, at)) {
+    at += kStart.size();
+    std::string block = page.substr(at, page.find("```", at) - at);
+    const bool is_object = block[block.find_first_not_of(' ')] == '{';
+    if (is_object && block.find(R"("id": "/)") != std::string::npos) {
+      definitions.push_back(std::move(block));
+    }
+  }
+  return definitions;
+}
+
 std::string pod(const std::string& network, const std::string& endpoints) {
   return R"({"id": "/p", "networks": [)" + network + R"(], "containers": [{"name": "c",
     "resources": {"cpus": 1, "mem": 32}, "endpoints": [)" +
@@ -131,22 +148,18 @@ TEST_CASE("Marathon accepts every example file") {
 }
 
 TEST_CASE("Marathon accepts every complete definition in the manual") {
-  constexpr std::string_view kStart = "```json\n";
+  const fs::path source{muster::testing::source_dir()};
+  std::vector<fs::path> pages{source / "README.md"};
+  for (const auto& entry : fs::recursive_directory_iterator{source / "docs"}) {
+    if (entry.path().extension() == ".md") pages.push_back(entry.path());
+  }
   unsigned definitions = 0;
-  for (const auto& entry :
-       fs::recursive_directory_iterator{fs::path{muster::testing::source_dir()} / "docs"}) {
-    if (entry.path().extension() != ".md") continue;
-    std::ifstream file{entry.path()};
-    const std::string page{std::istreambuf_iterator<char>{file}, {}};
-    for (std::size_t at = page.find(kStart); at != page.npos; at = page.find(kStart, at)) {
-      at += kStart.size();
-      const auto parsed = parse_apps(page.substr(at, page.find("```", at) - at));
-      if (!parsed) continue;  // a fragment, or not a definition
+  for (const fs::path& page : pages) {
+    for (const std::string& definition : definitions_in(page)) {
+      INFO(page.string(), ": ", definition);
       ++definitions;
-      for (const std::string& warning : parsed->warnings) {
-        FAIL_CHECK(entry.path().string(), ": ", warning);
-      }
+      for (const std::string& warning : read(definition).warnings) FAIL_CHECK(warning);
     }
   }
-  CHECK(definitions >= 6);
+  CHECK(definitions >= 9);
 }
