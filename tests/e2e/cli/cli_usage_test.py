@@ -231,7 +231,7 @@ class TestOutput:
             port, open_connections = server.getsockname()[1], []
             threading.Thread(target=lambda: open_connections.append(server.accept()), daemon=True).start()
             stub.responses["/v1/edge"] = {"haproxy": {"answers": True, "https_port": port, "addresses": ["127.0.0.1"]},
-                                          "apps": [{"app": "/web", "mode": "http", "hosts": ["www.example.org"]}]}
+                                          "apps": [{"app": "/web", "mode": "http", "hosts": ["www.example.org"]}], "lookup": {"app": "/web"}}
             trace = json.loads(stub.query(PROBLEM, "trace", f"https://www.example.org:{port}/", "--json").stdout)
         assert has_step(trace, "tls", True) and has_step(trace, "answer", False), trace
 
@@ -245,7 +245,8 @@ class TestOutput:
             port = server.getsockname()[1]
             threading.Thread(target=lambda: server.accept()[0].close(), daemon=True).start()
             stub.responses["/v1/edge"] = {"haproxy": {"answers": True, "https_port": port, "addresses": ["127.0.0.1"]},
-                                          "apps": [{"app": "/web", "mode": "http", "hosts": ["www.example.org"], "redirect_to_https": True}]}
+                                          "apps": [{"app": "/web", "mode": "http", "hosts": ["www.example.org"], "redirect_to_https": True}],
+                                          "lookup": {"app": "/web", "redirect_to_https": True}}
             assert "REDIRECT_TO_HTTPS" in stub.query(PROBLEM, "trace", f"https://www.example.org:{port}/").stdout
 
     def test_write_error_is_a_failure(self, stub):
