@@ -114,6 +114,12 @@ std::optional<api::Status> local_daemon_status(const Config& config) {
   return status;
 }
 
+// Returns true if the node reads from Mesos, or explicitly leaves that to other nodes. A cluster
+// with neither setting can run an overlay network without Mesos, and never has a state.
+bool expects_state(const Config& config) {
+  return config.mesos.has_masters() || config.mesos.observer == "no";
+}
+
 bool reports_no_state(const api::Status& status) {
   return std::ranges::count(status.problems, "no_state", &api::Problem::kind) > 0;
 }
@@ -246,7 +252,8 @@ int preflight(const std::string& config_file, bool json,
   const bool overlay_works = show_section("overlay networks", check_networks(given), out);
   const std::vector<PreflightResult> docker = check_docker(given);
   const bool docker_works = show_section("docker", docker, out);
-  const auto status = settled_daemon_status(given);
+  const auto status =
+      expects_state(given) ? settled_daemon_status(given) : local_daemon_status(given);
   const bool ports = check_ports(given, status, out);
   const bool address = check_own_address(given, out);
   if (!config_file.empty() && std::filesystem::exists(config_file, ignored)) {
@@ -267,7 +274,7 @@ int preflight(const std::string& config_file, bool json,
   show_problems_here(status, out);
   const bool balances = !given.lb.enabled || !taken.empty();
   std::string verdict = "muster can run here" + (taken.empty() ? "" : ", with driver " + taken);
-  const bool lacks_state = status && !status->cluster.complete;
+  const bool lacks_state = expects_state(given) && status && !status->cluster.complete;
   if (lacks_state) verdict += ", but the running daemon has no cluster state";
   if (!overlay_works) verdict += ", but the overlay network has problems";
   const auto is_good = [](const PreflightResult& one) {
