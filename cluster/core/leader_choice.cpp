@@ -21,6 +21,7 @@ LeaderChoice::LeaderChoice(NodeId self, LeaderOptions options, TimePoint now)
     : self_{std::move(self)},
       seeds_{std::move(options.seeds)},
       check_{options.has_masters, options.random_seed},
+      expects_seeds_{options.has_seed_names || !seeds_.empty()},
       published_at_{now} {}
 
 LeaderChoice::Change LeaderChoice::update(std::span<const Member> members, bool feeds,
@@ -150,7 +151,7 @@ bool LeaderChoice::trusts(const Peer& publisher, const Survey& live, TimePoint n
   }
   if (live.has_observer) return outage >= kConflictDelay;  // it may still become the publisher
   // A former cluster can contact a starting node before its seeds respond.
-  return has_seed || seeds_.empty() || outage >= LeaderCheck::kPatience;
+  return has_seed || !expects_seeds_ || outage >= LeaderCheck::kPatience;
 }
 
 /// Returns true if this node's masters have named another leader since the peer named its own.

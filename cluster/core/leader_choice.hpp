@@ -5,6 +5,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/member.hpp"
@@ -14,6 +15,7 @@ namespace muster::cluster {
 
 struct LeaderOptions {
   bool has_masters = false;
+  bool has_seed_names = false;       // `gossip.join` has host names; see LeaderChoice::set_seeds()
   std::vector<Endpoint> seeds = {};  // the other nodes' IP addresses in `gossip.join`
   std::uint64_t random_seed = 0;
 };
@@ -40,6 +42,8 @@ class LeaderChoice {
   Change update(std::span<const Member> members, bool feeds, TimePoint now);
   /// Takes the leader whose snapshot this node is about to publish. It may be unknown.
   Change publish(const MesosLeader& observed);
+  /// Replaces LeaderOptions::seeds, to include the current addresses of host names.
+  void set_seeds(std::vector<Endpoint> seeds) { seeds_ = std::move(seeds); }
   /// See LeaderCheck::take_query() and LeaderCheck::finish().
   bool take_query(TimePoint now) { return check_.take_query(state_, peers_.size() + 1, now); }
   void finish_query(const MesosLeader& leader) { check_.finish(leader); }
@@ -82,7 +86,8 @@ class LeaderChoice {
   LeaderCheck check_;
   MesosLeader leader_;
   LeaderState state_ = LeaderState::confirmed;
-  TimePoint published_at_;                   // when leader_ last had a publisher, or the start
+  bool expects_seeds_;      // `gossip.join` is not empty, although seeds_ may still be
+  TimePoint published_at_;  // when leader_ last had a publisher, or the start
   std::optional<TimePoint> disputed_since_;  // the masters contradict leader_
   std::map<NodeId, Peer> peers_;
   std::map<std::string, MesosLeader> conflicts_;

@@ -55,6 +55,8 @@ class Participant {
   /// Takes the result of Steps::query_leader, which is unknown if the query failed. Call decide()
   /// afterwards.
   Steps leader_queried(const MesosLeader& leader);
+  /// See LeaderChoice::set_seeds().
+  void set_seeds(std::vector<Endpoint> seeds) { choice_.set_seeds(std::move(seeds)); }
   const LeaderChoice& choice() const noexcept { return choice_; }
   /// Returns the members without those that follow another Mesos master.
   std::vector<Member> without_foreign(std::span<const Member> members) const;

@@ -51,13 +51,20 @@ std::string describe_member_change(const Member& member, bool is_new) {
 static_assert(gossip::kExtraTags[0] == cluster::kLegacyProvenanceKey &&
               gossip::kExtraTags[1] == cluster::kReplicaKey);
 
-cluster::LeaderOptions leader_options(const Config& config) {
-  cluster::LeaderOptions options{.has_masters = config.mesos.has_masters(),
-                                 .random_seed = std::random_device{}()};
+/// Returns `resolved` and the IP addresses in `gossip.join`.
+std::vector<Endpoint> seed_endpoints(const Config& config, std::vector<Endpoint> resolved = {}) {
   for (const std::string& seed : config.gossip.join) {
-    if (const auto endpoint = Endpoint::parse(seed)) options.seeds.push_back(*endpoint);
+    if (const auto endpoint = Endpoint::parse(seed)) resolved.push_back(*endpoint);
   }
-  return options;
+  return resolved;
+}
+
+cluster::LeaderOptions leader_options(const Config& config) {
+  std::vector<Endpoint> seeds = seed_endpoints(config);
+  return {.has_masters = config.mesos.has_masters(),
+          .has_seed_names = seeds.size() < config.gossip.join.size(),
+          .seeds = std::move(seeds),
+          .random_seed = std::random_device{}()};
 }
 
 }  // namespace
@@ -331,6 +338,7 @@ void GossipModule::tick() {
 
 void GossipModule::elect() {
   const gossip::MemberList all = members();
+  participant_->set_seeds(seed_endpoints(runtime_.config, node_->resolved_seeds()));
   perform(participant_->decide(*all, reaches_master(), Clock::now()));
   update_status(*all);
   // A publisher of an older release does not maintain instance records. While no publisher is

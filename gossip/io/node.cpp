@@ -370,6 +370,11 @@ std::vector<Endpoint> Node::Impl::last_members() const {
   return last;
 }
 
+std::vector<Endpoint> Node::Impl::resolved_seeds() const {
+  const std::scoped_lock lock{mutex_};
+  return resolved_seeds_;
+}
+
 NodeStats Node::Impl::stats() const {
   const std::scoped_lock lock{mutex_};
   return stats_;
@@ -416,6 +421,9 @@ MemberList Node::members() const {
 }
 std::vector<Endpoint> Node::last_members() const {
   return impl_->last_members();
+}
+std::vector<Endpoint> Node::resolved_seeds() const {
+  return impl_->resolved_seeds();
 }
 NodeStats Node::stats() const {
   return impl_->stats();
@@ -780,6 +788,10 @@ void Node::Impl::give_seeds() {
   std::vector<Endpoint> seeds = options_.join;
   const std::vector<Endpoint> resolved = seed_resolver_->endpoints();
   seeds.insert(seeds.end(), resolved.begin(), resolved.end());
+  {
+    const std::scoped_lock lock{mutex_};
+    resolved_seeds_ = resolved;
+  }
   core_->set_seeds(std::move(seeds), Clock::now());
   arm();
 }

@@ -123,6 +123,8 @@ class Node {
   /// Where others listen, the living first: to be kept on disk and given as `join` at the next
   /// start. Empty while this node knows nobody: keep what is on disk then.
   std::vector<Endpoint> last_members() const;
+  /// The addresses to which the names in `join_names` last resolved.
+  std::vector<Endpoint> resolved_seeds() const;
   /// As of the last second.
   NodeStats stats() const;
   Endpoint local_endpoint() const;

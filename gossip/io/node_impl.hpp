@@ -44,6 +44,7 @@ class Node::Impl {
   void stop();
   MemberList members() const;
   std::vector<Endpoint> last_members() const;
+  std::vector<Endpoint> resolved_seeds() const;
   NodeStats stats() const;
   Endpoint local() const { return options_.listen; }
   bool set_keys(std::vector<Key> keys);
@@ -168,10 +169,11 @@ class Node::Impl {
   NodeStats counted_;  // what only the shell can count
 
   mutable std::mutex mutex_;
-  std::map<NodeUid, Member> members_;  // those of core_; guarded by mutex_
-  std::uint64_t member_changes_ = 0;   // likewise
-  mutable MemberList listed_;          // likewise; null: somebody has changed
-  NodeStats stats_;                    // guarded by mutex_
+  std::map<NodeUid, Member> members_;     // those of core_; guarded by mutex_
+  std::uint64_t member_changes_ = 0;      // likewise
+  mutable MemberList listed_;             // likewise; null: somebody has changed
+  NodeStats stats_;                       // guarded by mutex_
+  std::vector<Endpoint> resolved_seeds_;  // guarded by mutex_
 };
 
 }  // namespace muster::gossip

@@ -97,14 +97,14 @@ class Nodes:
         return self.stack.enter_context(contextlib.closing(Master(*arguments, **options)))
 
     def start(self, node, master, join, observer="auto", program=MUSTER):
-        """`master` is None for a node without masters."""
+        """`master` is None for a node without masters. `join` has node numbers or host names."""
         if node not in self.daemons:
             self.daemons[node] = self.stack.enter_context(Daemon(self.directory / str(node), api=f"http://127.0.0.{node}:61421"))
         daemon = self.daemons[node]
         daemon.command[0] = str(program)
         section = f'masters = ["http://{master.address}"]\nobserver = "{observer}"' if master else ""
-        daemon.start(CONFIG.format(node=node, mesos=section, join=[f"127.0.0.{peer}:61420" for peer in join], key=self.key,
-                                   state=daemon.state_directory))
+        seeds = [f"{peer}:61420" if isinstance(peer, str) else f"127.0.0.{peer}:61420" for peer in join]
+        daemon.start(CONFIG.format(node=node, mesos=section, join=seeds, key=self.key, state=daemon.state_directory))
 
     def stop(self, node):
         self.daemons[node].stop()
@@ -214,6 +214,23 @@ def test_moved_host_that_keeps_its_agent_id_does_not_merge_clusters(nodes, keeps
     nodes.start(publisher, production, (11, 12, moved))
     wait_until(lambda: check_separation() and all("web.new" in nodes.tasks(node) for node in (11, 12)), "production gets updates")
     nodes.wait_for_tasks(staging, 21, moved)
+
+
+def test_node_without_masters_follows_a_seed_that_is_listed_by_name(nodes, tmp_path):
+    production, staging = nodes.master(5050, "production"), nodes.master(5051, "staging")
+    production.tasks, staging.tasks = {"web.production": 31000}, {"web.staging": 32000}
+    nodes.start(11, production, (11,))
+    nodes.start(21, staging, (11, 21))
+    wait_until(lambda: nodes.publishes(11) and nodes.publishes(21), "each cluster has a publisher")
+    nodes.wait_for_tasks(staging, 21)
+    hosts = tmp_path / "hosts"
+    hosts.write_text("127.0.0.11 production.test\n127.0.0.21 staging.test\n")
+    with private_namespaces("mnt"):
+        run("mount", "--bind", hosts, "/etc/hosts", check=True)
+        nodes.start(12, None, ("production.test",))
+        nodes.start(22, None, ("staging.test",))
+    nodes.wait_for_tasks(production, 12)
+    nodes.wait_for_tasks(staging, 22)
 
 
 @pytest.mark.parametrize("stopped", [False, True], ids=["running", "stopped"])
