@@ -14,6 +14,7 @@ struct LeaderChoice::Survey {
   std::map<std::string, const Peer*> publishers;  // that have a master
   std::map<std::string, const Peer*> seeds;       // observers in `gossip.join`
   std::vector<const Peer*> established;
+  std::vector<const Peer*> outdated;
   bool has_observer = false;  // that names this node's leader; it may be this node
 };
 
@@ -22,6 +23,7 @@ LeaderChoice::LeaderChoice(NodeId self, LeaderOptions options, TimePoint now)
       seeds_{std::move(options.seeds)},
       check_{options.has_masters, options.random_seed},
       expects_seeds_{options.has_seed_names || !seeds_.empty()},
+      starts_empty_{options.starts_empty},
       published_at_{now} {}
 
 LeaderChoice::Change LeaderChoice::update(std::span<const Member> members, bool feeds,
@@ -60,6 +62,7 @@ LeaderChoice::Survey LeaderChoice::survey(std::span<const Member> members, TimeP
     }
     if (publishes) live.publishers.emplace(leader.id, &peer);
     if (alive && state == ReplicaState::established) live.established.push_back(&peer);
+    if (alive && state == ReplicaState::outdated) live.outdated.push_back(&peer);
     if (observes &&
         std::ranges::find_first_of(member.endpoints, seeds_) != member.endpoints.end()) {
       live.seeds.emplace(leader.id, &peer);
@@ -129,7 +132,9 @@ LeaderChoice::Change LeaderChoice::choose_publisher(const Survey& live, TimePoin
   }
   // During an outage of Mesos, a new node and a node that missed a failover copy their peers.
   const bool is_new = !leader_.is_known() && !check_.is_starting();
-  for (const Peer* peer : live.established) {
+  // Outdated state is better than none, but could revive tasks that a saved state has ended.
+  const bool takes_outdated = is_new && starts_empty_ && live.established.empty();
+  for (const Peer* peer : takes_outdated ? live.outdated : live.established) {
     const std::string& id = peer->leader.id;
     if (id.empty() || id == leader_.id || live.publishers.contains(id)) continue;
     const bool is_successor = peer->history == History::agreed && peer->agreed_leader == leader_.id;

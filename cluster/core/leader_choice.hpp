@@ -16,6 +16,7 @@ namespace muster::cluster {
 struct LeaderOptions {
   bool has_masters = false;
   bool has_seed_names = false;       // `gossip.join` has host names; see LeaderChoice::set_seeds()
+  bool starts_empty = false;         // the node has no saved state
   std::vector<Endpoint> seeds = {};  // the other nodes' IP addresses in `gossip.join`
   std::uint64_t random_seed = 0;
 };
@@ -86,8 +87,9 @@ class LeaderChoice {
   LeaderCheck check_;
   MesosLeader leader_;
   LeaderState state_ = LeaderState::confirmed;
-  bool expects_seeds_;      // `gossip.join` is not empty, although seeds_ may still be
-  TimePoint published_at_;  // when leader_ last had a publisher, or the start
+  bool expects_seeds_;  // `gossip.join` is not empty, although seeds_ may still be
+  bool starts_empty_;
+  TimePoint published_at_;                   // when leader_ last had a publisher, or the start
   std::optional<TimePoint> disputed_since_;  // the masters contradict leader_
   std::map<NodeId, Peer> peers_;
   std::map<std::string, MesosLeader> conflicts_;

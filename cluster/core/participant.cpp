@@ -4,12 +4,24 @@
 #include <utility>
 
 namespace muster::cluster {
+namespace {
+
+bool has_state(const Table& view) {
+  return !view.agents().empty() || !view.vip_records().empty();
+}
+
+LeaderOptions with_saved_state(LeaderOptions options, const Table& view) {
+  options.starts_empty = !has_state(view);
+  return options;
+}
+
+}  // namespace
 
 Participant::Participant(Cluster& cluster, NodeId self, std::string observer, bool alone,
                          std::map<std::string, std::string> metadata, TimePoint now,
                          LeaderOptions leader)
     : cluster_{cluster},
-      choice_{self, std::move(leader), now},
+      choice_{self, with_saved_state(std::move(leader), cluster.view()), now},
       standing_{self},
       election_{std::move(self), observer != "no", alone, now},
       said_{std::move(metadata)} {
@@ -131,8 +143,7 @@ bool Participant::admit(const Observation& observation, const MesosLeader& leade
   if (!observation.snapshot) return cluster_.leading();
   // All others would take over what this node has on disk.
   const Table& view = cluster_.view();
-  const bool knows = !view.agents().empty() || !view.vip_records().empty();
-  if (!cluster_.leading() && knows && !election_.may_take_term(now)) {
+  if (!cluster_.leading() && has_state(view) && !election_.may_take_term(now)) {
     take_role(election_.role(), now, steps);
     return false;
   }

@@ -254,6 +254,22 @@ def test_nodes_without_masters_follow_the_replacement_of_all_agents(nodes, stopp
     nodes.wait_for_tasks(master, *everyone)
 
 
+def test_reinstalled_node_copies_outdated_state_during_an_outage(nodes):
+    master, everyone = nodes.master(5050, "production"), (11, 12)
+    master.tasks = {"web.1": 31000}
+    nodes.start(11, master, everyone)
+    nodes.start(12, None, everyone)
+    nodes.wait_for_tasks(master, *everyone)
+    master.close()
+    nodes.daemons[12].kill()
+    shutil.rmtree(nodes.daemons[12].state_directory)
+    nodes.daemons[12].state_directory.mkdir()
+    # This problem takes longer to appear than the state takes to become outdated.
+    wait_until(lambda: nodes.daemons[11].metric('muster_problem{kind="nodes_down"}') == 1, "the remaining node reports the failure")
+    nodes.start(12, None, everyone)
+    nodes.wait_for_tasks(master, 12)
+
+
 def test_missing_agent_delays_no_other_task(nodes):
     master, everyone, followers = nodes.master(5050, "production"), (11, 12, 13), (12, 13)
     master.tasks = {"web.old": 31000, "db.b": 31000}

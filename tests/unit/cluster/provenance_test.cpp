@@ -203,6 +203,15 @@ TEST_CASE("a node without masters and seeds waits for its own observers, but not
   CHECK(node.choice.leader() == kStaging);
 }
 
+TEST_CASE("only a node without saved state copies an outdated member") {
+  for (const bool starts_empty : {false, true}) {
+    Follower node{{.starts_empty = starts_empty}};
+    node.members = {follower("10.0.0.1", kProduction, outdated)};
+    node.run(1s);
+    CHECK(node.choice.leader().is_known() == starts_empty);
+  }
+}
+
 TEST_CASE("a publisher that cannot identify its master stops naming the previous one") {
   LeaderChoice choice{NodeId{"self"}, {.has_masters = true}, kStart};
   choice.publish(kProduction);
