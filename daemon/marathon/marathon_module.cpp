@@ -378,7 +378,7 @@ std::map<TaskKey, std::string> MarathonModule::health_reasons() const {
     for (const auto& [id, task] : marathon.tasks) {
       if (task.health == Health::pending) {
         reasons.emplace(task.key, describe_wait(task.cause));
-      } else if (task.cause == kGracePeriodCause) {
+      } else if (task.cause.starts_with(kGracePeriodCause)) {
         reasons.emplace(task.key, "Marathon health check is failing, still in its grace period");
       } else if (task.health == Health::unhealthy) {
         const auto ago = std::max<std::int64_t>(now - task.since_seconds, 0);

@@ -85,13 +85,12 @@ void HealthTracker::apply(App app, bool interrupted, TimePoint now, MarathonUpda
   const std::string id = app.definition.id;
   AppEntry& entry = apps_[id];
   remember_versions(app, entry);
-  const auto checks_of = [&entry](const AppTask& task) {
-    const auto found = entry.versions.find(task.version);
-    return found == entry.versions.end() ? nullptr : &found->second;
-  };
+  const Readiness::Context response{&app, &outcomes_, interrupted, now};
   const bool has_checks =
       app.checks.needs_marathon() || std::ranges::any_of(app.tasks, [&](const AppTask& task) {
-        return checks_of(task) != nullptr && checks_of(task)->needs_marathon();
+        const TaskChecks::Context context = context_of(task, entry, response);
+        return context.checks != nullptr ? context.checks->needs_marathon()
+                                         : context.version_has_results.value_or(false);
       });
   Tasks before = std::exchange(entry.tasks, {});
   pending_.erase(id);
@@ -101,11 +100,16 @@ void HealthTracker::apply(App app, bool interrupted, TimePoint now, MarathonUpda
     auto known = before.contains(task.id) ? before.extract(task.id) : unlisted_.extract(task.id);
     TaskEntry current =
         known ? std::move(known.mapped()) : TaskEntry{TaskChecks{TaskKey{framework_, task.id}}, {}};
-    current.checks.update(task,
-                          {{&app, &outcomes_, interrupted, now}, checks_of(task), !entry.status});
+    current.checks.update(task, context_of(task, entry, response));
+    const Health health = current.checks.health();
+    if (task.started && health != Health::pending && !entry.versions.contains(task.version)) {
+      entry.version_has_results[task.version] |= health != Health::unchecked;
+    }
     const CheckedTask result = current.checks.result();
-    if (result.health == Health::pending && result.cause.empty()) pending_.insert(id);
-    if (result.cause == kReadinessCause && !app.deployment.empty()) awaiting_readiness_.insert(id);
+    if (health == Health::pending) pending_.insert(id);
+    if (result.cause == kReadinessCause && task.started && !app.deployment.empty()) {
+      awaiting_readiness_.insert(id);
+    }
     // The other nodes hold back a new task of an app with checks until it has a record.
     const bool needs_record = has_checks || result.health != Health::unchecked;
     publish(current, needs_record ? std::optional{result} : std::nullopt, update);
@@ -119,12 +123,25 @@ void HealthTracker::apply(App app, bool interrupted, TimePoint now, MarathonUpda
   update.apps.push_back(*entry.definition);
 }
 
+TaskChecks::Context HealthTracker::context_of(const AppTask& task, const AppEntry& entry,
+                                              const Readiness::Context& response) {
+  TaskChecks::Context context{response};
+  context.is_first_response = !entry.status;
+  if (const auto known = entry.versions.find(task.version); known != entry.versions.end()) {
+    context.checks = &known->second;
+  }
+  const auto observed = entry.version_has_results.find(task.version);
+  if (observed != entry.version_has_results.end()) context.version_has_results = observed->second;
+  return context;
+}
+
 void HealthTracker::remember_versions(const App& app, AppEntry& entry) {
-  if (entry.versions.size() >= kMaxVersions && !entry.versions.contains(app.version)) {
+  if (entry.versions.size() + entry.version_has_results.size() >= kMaxVersions) {
     std::set<Version> used;
     for (const AppTask& task : app.tasks) used.insert(task.version);
-    std::erase_if(entry.versions,
-                  [&used](const auto& known) { return !used.contains(known.first); });
+    const auto is_unused = [&used](const auto& known) { return !used.contains(known.first); };
+    std::erase_if(entry.versions, is_unused);
+    std::erase_if(entry.version_has_results, is_unused);
   }
   if (app.config_version != Version{}) entry.versions[app.config_version] = app.checks;
   entry.versions[app.version] = app.checks;

@@ -60,12 +60,16 @@ class HealthTracker {
     std::optional<MarathonApp> definition;  // as last published
     std::optional<MarathonAppStatus> status;
     std::map<Version, CheckSet> versions;
+    /// For the versions of running tasks whose definition this tracker has never seen.
+    std::map<Version, bool> version_has_results;
     Tasks tasks;
   };
 
   MarathonUpdate new_update() const;
   void apply(App app, bool interrupted, TimePoint now, MarathonUpdate& update);
   static void remember_versions(const App& app, AppEntry& entry);
+  static TaskChecks::Context context_of(const AppTask& task, const AppEntry& entry,
+                                        const Readiness::Context& response);
   void unlist(Tasks& tasks);
   void remove_app(const std::string& id, AppEntry& app, MarathonUpdate& update);
   void publish(TaskEntry& entry, std::optional<CheckedTask> result, MarathonUpdate& update);

@@ -40,12 +40,15 @@ void Readiness::update(const AppTask& task, std::optional<Duration> timeout,
   if (has_result || expects_result) {
     state_ = State::waiting;
     deployment_ = app.deployment;
+    if (is_being_deployed && app.version != app.config_version) scaled_config_ = app.config_version;
   }
+  if (!app.deployment.empty()) latest_deployment_ = app.deployment;
   if (!task.started) return;
   if (state_ == State::undecided) state_ = State::not_checked;
   if (state_ == State::not_checked) return;
   const auto outcome = context.outcomes->find(deployment_);
-  if (outcome == DeploymentOutcomes::Outcome::succeeded) {
+  if (outcome == DeploymentOutcomes::Outcome::succeeded ||
+      has_later_scaling_completed(task, context)) {
     state_ = State::passed;
   } else if (outcome == DeploymentOutcomes::Outcome::canceled && app.deployment != deployment_) {
     state_ = State::canceled;
@@ -55,6 +58,21 @@ void Readiness::update(const AppTask& task, std::optional<Duration> timeout,
   } else if (state_ == State::waiting && outcome == DeploymentOutcomes::Outcome::unknown) {
     update_without_result(task, timeout.value_or(Duration{}), context);
   }
+}
+
+/// Returns true if a later scaling has completed. Without events, every scaling that ends is taken
+/// to have completed, and so is the task's own.
+bool Readiness::has_later_scaling_completed(const AppTask& task, const Context& context) const {
+  const App& app = *context.app;
+  if (scaled_config_ != app.config_version || task.version == app.version) return false;
+  if (!app.deployment.empty()) return false;
+  if (state_ != State::canceled &&
+      context.outcomes->find(deployment_) == DeploymentOutcomes::Outcome::unknown) {
+    return true;
+  }
+  const auto is_added = [&app](const AppTask& other) { return other.version == app.version; };
+  return context.outcomes->find(latest_deployment_) == DeploymentOutcomes::Outcome::succeeded &&
+         std::ranges::any_of(app.tasks, is_added);
 }
 
 void Readiness::update_without_result(const AppTask& task, Duration timeout,

@@ -33,6 +33,9 @@ class DeploymentOutcomes {
 /// and discards all results when the step ends or is canceled. A result that disappears therefore
 /// says nothing, and the outcome of the deployment decides. If that event was missed, the app's
 /// tasks show whether the deployment has reached its goal.
+///
+/// Autoscalers override their own deployments, whose tasks Marathon then never checks. Such a task
+/// counts as ready once a later scaling has added a ready task with the same configuration.
 class Readiness {
  public:
   /// Added to the check's timeout, for Marathon to start the check and store the result.
@@ -61,9 +64,12 @@ class Readiness {
 
  private:
   void update_without_result(const AppTask& task, Duration timeout, const Context& context);
+  bool has_later_scaling_completed(const AppTask& task, const Context& context) const;
 
   State state_;
-  std::string deployment_;  // in which the task waited; empty if another watcher saw that
+  std::string deployment_;         // in which the task waited; empty if another watcher saw that
+  std::string latest_deployment_;  // of its app
+  std::optional<Version> scaled_config_;  // set if a scaling launched the task
   bool had_result_ = false;
   std::optional<TimePoint> deadline_;  // for a missing result to appear
 };

@@ -2,12 +2,15 @@
 
 #include <algorithm>
 #include <string>
+#include <string_view>
 #include <utility>
 
 namespace muster::marathon {
 namespace {
 
 constexpr std::int64_t kMillisecondsPerSecond = 1000;
+/// A record has one cause, so that of an unhealthy task ends with its readiness after this text.
+constexpr std::string_view kCauseSeparator = "; also waiting for the ";
 
 /// Returns the time at which the task became healthy. Marathon does not record the first success
 /// after a failure, so the latest success is used then.
@@ -34,11 +37,11 @@ const CheckResult* latest_failure(const AppTask& task) noexcept {
 TaskChecks::TaskChecks(TaskKey key) : health_{std::move(key), Health::unchecked, 0, {}} {}
 
 TaskChecks::TaskChecks(const CheckedTask& published) : health_{published} {
-  if (published.health == Health::pending && !published.cause.empty()) {
-    // A task waits for readiness only after it has passed its health checks, if it has any.
-    const bool is_canceled = published.cause == kCanceledCause;
+  const bool is_canceled = published.cause.ends_with(kCanceledCause);
+  if (is_canceled || published.cause.ends_with(kReadinessCause)) {
     readiness_ = Readiness{is_canceled ? Readiness::State::canceled : Readiness::State::waiting};
-    health_ = {published.key, Health::unchecked, 0, {}};
+    health_.cause = published.cause.substr(0, published.cause.rfind(kCauseSeparator));
+    if (published.health == Health::pending) health_ = {published.key, Health::unchecked, 0, {}};
   } else if (published.health == Health::healthy) {
     readiness_ = Readiness{Readiness::State::passed};
   } else if (published.health == Health::unchecked) {
@@ -64,6 +67,9 @@ void TaskChecks::update(const AppTask& task, const Context& context) {
 TaskChecks::Results TaskChecks::choose_results(const AppTask& task, const Context& context) const {
   if (context.checks != nullptr) {
     return context.checks->run_by_marathon ? Results::required : Results::ignored;
+  }
+  if (context.version_has_results && !context.is_first_response) {
+    return *context.version_has_results ? Results::required : Results::optional;
   }
   // Tasks keep their version when an app is scaled, so most unknown versions have the current
   // checks.
@@ -107,10 +113,14 @@ CheckedTask TaskChecks::result() const {
   const Readiness::State state = readiness_.state();
   const bool is_canceled = state == Readiness::State::canceled;
   const bool waits = is_canceled || state == Readiness::State::waiting;
-  if (!waits || health_.health == Health::unhealthy) return health_;
-  if (health_.health == Health::pending && !is_canceled) return health_;
-  return {health_.key, Health::pending, staged_at_ / kMillisecondsPerSecond,
-          is_canceled ? kCanceledCause : kReadinessCause};
+  if (!waits) return health_;
+  const char* const cause = is_canceled ? kCanceledCause : kReadinessCause;
+  if (health_.health != Health::unhealthy) {
+    return {health_.key, Health::pending, staged_at_ / kMillisecondsPerSecond, cause};
+  }
+  CheckedTask both = health_;
+  both.cause.append(kCauseSeparator).append(cause);
+  return both;
 }
 
 }  // namespace muster::marathon

@@ -20,6 +20,8 @@ class TaskChecks {
   struct Context : Readiness::Context {
     /// The checks of the task's version, or null if this watcher has not seen that version.
     const CheckSet* checks = nullptr;
+    /// Whether other tasks of an unknown version have had results. Unset if there were none.
+    std::optional<bool> version_has_results = {};
     bool is_first_response = false;  // for the task's app
   };
 
@@ -30,6 +32,8 @@ class TaskChecks {
   void update(const AppTask& task, const Context& context);
   /// Combines health and readiness. Health::unchecked means that the task needs no result.
   CheckedTask result() const;
+  /// The result of the health checks alone.
+  Health health() const noexcept { return health_.health; }
 
  private:
   /// How the task's health check results are used.

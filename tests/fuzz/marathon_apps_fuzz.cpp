@@ -13,7 +13,7 @@ namespace {
 void check(const MarathonUpdate& update) {
   for (const CheckedTask& task : update.tasks) {
     MUSTER_ASSERT(!task.key.task.empty());
-    MUSTER_ASSERT(task.cause.size() <= kMaxCause);
+    MUSTER_ASSERT(task.cause.size() <= 2 * kMaxCause);  // with the readiness
   }
   for (const MarathonApp& app : update.apps) {
     MUSTER_ASSERT(app.id.starts_with('/') && app.service_ports.size() <= kMaxPorts);

@@ -192,10 +192,19 @@ TEST_CASE("tasks of a version that the tracker has never seen") {
     return of_version(task(id, 1, std::move(results)), 3);
   };
   HealthTracker tracker{kMarathon, {}};
+  SUBCASE("have the checks that their predecessors had") {
+    HealthTracker checked{kMarathon, {{{kMarathon, TaskId{"old"}}, Health::healthy, 2, ""}}};
+    checked.apply_all({release(5, {}, {unknown("old")})}, true);
+    CHECK(shown(checked.apply(release(5, {}, {unknown("relaunched")}))) == " relaunched=pending@1");
+    tracker.apply_all({release(5, kHttp, {unknown("old")})}, true);
+    CHECK(shown(tracker.apply(release(5, kHttp, {unknown("relaunched")}))) ==
+          " relaunched=unchecked@0");
+  }
   SUBCASE("keep serving if they ran before the first response, and otherwise wait") {
     CHECK(shown(tracker.apply_all({release(5, kHttp, {unknown("old")})}, true)) ==
           "all: old=unchecked@0 /a");
-    CHECK(shown(tracker.apply(release(5, kHttp, {unknown("old"), unknown("relaunched")}))) ==
+    CHECK(shown(tracker.apply(
+              release(5, kHttp, {unknown("old"), of_version(task("relaunched", 1), 4)}))) ==
           " relaunched=pending@1");
   }
   SUBCASE("are excluded by a failure, even if the current version has only Mesos checks") {

@@ -40,11 +40,11 @@ struct Deployment {
   /// Applies a response and returns the health of the task "new".
   Health read(const std::string& members, const std::string& task = kRunning) {
     const std::string old_task = R"({"id":"old","state":"TASK_RUNNING","version":)" + at(15) + "},";
-    auto apps =
-        parse_app(R"({"app":{"id":"/a",)" + members + R"("version":)" + at(version) +
-                  R"(,"versionInfo":{"lastConfigChangeAt":)" + at(config_version) +
-                  R"(},"tasks":[)" + (has_old_task ? old_task : "") + R"({"id":"new","version":)" +
-                  at(20) + R"(,"stagedAt":)" + at(staged) + ',' + task + "}]}}");
+    auto apps = parse_app(R"({"app":{"id":"/a",)" + members + R"("version":)" + at(version) +
+                          R"(,"versionInfo":{"lastConfigChangeAt":)" + at(config_version) +
+                          R"(},"tasks":[)" + (has_old_task ? old_task : "") + later_task +
+                          R"({"id":"new","version":)" + at(20) + R"(,"stagedAt":)" + at(staged) +
+                          ',' + task + "}]}}");
     REQUIRE(apps.has_value());
     REQUIRE(apps->problems.empty());
     const MarathonUpdate update = std::exchange(leader_changed, false)
@@ -65,6 +65,7 @@ struct Deployment {
   std::optional<HealthTracker> tracker{std::in_place, FrameworkId{"F"}, std::vector<CheckedTask>{}};
   CheckedTask result;
   TimePoint now{};
+  std::string later_task;  // JSON, with a trailing comma
   int staged = 30;
   int version = 20;
   int config_version = 20;
@@ -161,6 +162,42 @@ TEST_CASE("an unready task stays so when its scaling is stopped, which only the 
   CHECK(app.result.cause == kCanceledCause);
   app.change_watcher();
   CHECK(app.read(kReadiness) == Health::pending);
+}
+
+TEST_CASE("the next watcher knows that a task that fails its health check is also unready") {
+  for (const std::string results : {"[]", R"([{"alive":false}])"}) {
+    CAPTURE(results);
+    Deployment app;
+    const std::string checks = std::string{kHealth} + kReadiness;
+    app.read(checks + kDeploying + ready("false"),
+             kRunning + (R"(,"healthCheckResults":)" + results));
+    app.change_watcher();
+    CHECK(app.read(checks, kRunning + passed_at(40)) == Health::pending);
+  }
+}
+
+TEST_CASE("a task of an overridden scaling serves once a later scaling has added a ready task") {
+  Deployment app;
+  bool is_scaling = true;
+  bool has_events = true;
+  SUBCASE("with events") {}
+  SUBCASE("without events") {
+    has_events = false;
+  }
+  SUBCASE("but not a task of an upgrade") {
+    is_scaling = false;
+  }
+  if (is_scaling) app.config_version = 15;
+  app.read(std::string{kReadiness} + kDeploying + ready("false"));
+  if (has_events) app.tracker->end_deployment("d", Outcome::canceled);
+  app.version = 25;
+  CHECK(app.read(std::string{kReadiness} + kNextDeployment) == Health::pending);
+  if (has_events) {
+    app.tracker->end_deployment("e", Outcome::succeeded);
+    CHECK(app.read(kReadiness) == Health::pending);  // as after scaling down
+  }
+  app.later_task = R"({"id":"later","state":"TASK_RUNNING","version":)" + at(25) + "},";
+  CHECK(app.read(kReadiness) == (is_scaling ? Health::unchecked : Health::pending));
 }
 
 TEST_CASE("a task that is not ready waits for a new leader to repeat the check") {
