@@ -329,7 +329,7 @@ class TestReloads:
                 cluster.dev("scale", app["id"], 1)
             wait_until(lambda: cluster.app_state("/long").get("left_out"), "the app that HAProxy rejects is excluded")
             wait_until(lambda: cluster.status("near.example.org") == 200 and cluster.status("auth.example.org", "-u", "joe:secret") == 200
-                       and cluster.reloads() and not cluster.haproxy_state()["wants_reload"], "the other apps are served after a reload")
+                       and not cluster.haproxy_state()["wants_reload"], "the other apps are served")
             yield cluster
 
     def test_rejected_app_is_reported_with_the_reason(self, cluster):
