@@ -10,7 +10,10 @@ namespace {
 constexpr std::string_view kGzipMagic = "\x1f\x8b\x08";
 constexpr std::size_t kGzipFixedHeaderBytes = 10;
 constexpr std::size_t kGzipTrailerBytes = 8;
-enum GzipFlag : std::uint8_t { kHasHeaderCrc = 2, kHasExtra = 4, kHasName = 8, kHasComment = 16 };
+constexpr unsigned kHasHeaderCrc = 2;
+constexpr unsigned kHasExtra = 4;
+constexpr unsigned kHasName = 8;
+constexpr unsigned kHasComment = 16;
 /// Servers send only the fixed part. This leaves room for the largest extra field and a name.
 constexpr std::size_t kMaxGzipHeaderBytes = std::size_t{128} * 1024;
 
@@ -28,7 +31,7 @@ std::optional<std::size_t> gzip_header_size(std::string_view input) {
   if (input.size() < size) return std::nullopt;
   const auto flags = static_cast<std::uint8_t>(input[kGzipMagic.size()]);
   if ((flags & kHasExtra) != 0) size += 2 + little_endian(input.substr(size, 2));
-  for (const GzipFlag text_field : {kHasName, kHasComment}) {
+  for (const unsigned text_field : {kHasName, kHasComment}) {
     if ((flags & text_field) != 0) size = std::min(input.find('\0', size), input.size()) + 1;
   }
   if ((flags & kHasHeaderCrc) != 0) size += 2;
