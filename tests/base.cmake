@@ -13,3 +13,4 @@ muster_test(http_client_test LABEL unit SOURCES unit/base/http_client_test.cpp D
 
 muster_script_test("layers: includes follow the architecture" LABELS unit COMMAND ../tools/check_layers.py ${PROJECT_SOURCE_DIR})
 muster_pytest("testkit: the API client fails if the daemon does not respond" e2e/api/testkit_api_test.py)
+muster_fuzzer(gzip_fuzz muster::base::http)
