@@ -13,7 +13,7 @@ namespace muster::edge {
 /// lines for those sections; other `.cfg` files contain complete sections.
 using AdditionFiles = std::map<std::string, std::string>;
 
-/// A line of an accepted file that lacks its evident effect.
+/// A line of an accepted file that does not have its evident effect.
 struct LineProblem {
   std::string file;
   std::string what;  // follows the file name

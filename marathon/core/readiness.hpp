@@ -31,7 +31,7 @@ class DeploymentOutcomes {
 ///
 /// Marathon runs these checks only during a deployment step. It sends no event for a passed check,
 /// and discards all results when the step ends or is canceled. A result that disappears therefore
-/// says nothing, and the outcome of the deployment decides. If that event was missed, the app's
+/// is ambiguous, and the outcome of the deployment decides. If that event was missed, the app's
 /// tasks show whether the deployment has reached its goal.
 ///
 /// Autoscalers override their own deployments, whose tasks Marathon then never checks. Such a task

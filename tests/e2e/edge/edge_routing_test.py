@@ -53,7 +53,7 @@ def test_a_new_app_does_not_inherit_the_counters_of_its_backend(node):
         assert request("old.test")[0] == 200
     node.kill_task(old)
     wait_until(lambda: request("old.test")[0] == 503, "the app is gone")
-    node.daemon.stop()  # a new daemon frees drained backends at once
+    node.daemon.stop()  # a new daemon frees drained backends immediately
     node.start_daemon()
     node.add_task(app_task("new", 8))
     wait_for_app("new.test")

@@ -124,7 +124,7 @@ TEST_CASE("a new leader without results leaves healthy, failing and pending task
   SUBCASE("in its first response") {
     CHECK(shown(tracker.apply_all({lost}, true)) == " later=pending@30");
   }
-  SUBCASE("even if a response lacks the app") {
+  SUBCASE("even if a response omits the app") {
     CHECK(shown(tracker.apply_all({}, true)) == " -/a");
     CHECK(shown(tracker.apply_all({lost}, false)) == " later=pending@30 /a");
   }
