@@ -40,6 +40,8 @@ constexpr auto kWatchInterval = std::chrono::seconds{1};
 constexpr auto kRetryInterval = std::chrono::seconds{15};  // each failure is logged
 constexpr int kMaxPasses = 100;
 constexpr int kReloadTimeoutSeconds = 30;
+constexpr auto kReloadRetryInterval = std::chrono::milliseconds{250};
+constexpr int kMaxReloadAttempts = 40;  // a crashed HAProxy can leave its socket behind
 /// Contains the period for which the installed copies are right. A failed installation deletes it.
 constexpr std::string_view kPeriodFile = "period";
 
@@ -49,8 +51,9 @@ std::int64_t now() {
       .count();
 }
 
-/// Returns false if HAProxy is not running. The master closes the connection after the reload.
-bool request_reload(const std::string& socket) {
+/// Returns false if the master does not accept the command. It closes the connection after the
+/// reload.
+bool send_reload(const std::string& socket) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (socket.size() >= sizeof address.sun_path) return false;
@@ -65,9 +68,21 @@ bool request_reload(const std::string& socket) {
           static_cast<ssize_t>(kCommand.size());
   ::shutdown(fd.get(), SHUT_WR);
   char response = 0;
-  while (sent && ::read(fd.get(), &response, 1) > 0) {
+  ssize_t size = 0;
+  while (sent && (size = ::read(fd.get(), &response, 1)) > 0) {
   }
-  return sent;
+  return sent && !(size < 0 && errno == ECONNRESET);  // a reset means that the command was not read
+}
+
+/// Returns false if HAProxy is not running. Its master refuses connections during another reload,
+/// which may have read the previous certificates.
+bool request_reload(const std::string& socket) {
+  for (int attempt = 0; attempt < kMaxReloadAttempts; ++attempt) {
+    if (send_reload(socket)) return true;
+    if (::access(socket.c_str(), W_OK) != 0) return false;
+    std::this_thread::sleep_for(kReloadRetryInterval);
+  }
+  return false;
 }
 
 Result<void> save_period(const fs::path& state, const Period& period) {

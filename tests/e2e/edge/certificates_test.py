@@ -1,5 +1,6 @@
 """muster-edge-certs validates and installs certificates, and a real HAProxy serves them."""
 
+import concurrent.futures
 import contextlib
 import dataclasses
 import functools
@@ -267,6 +268,20 @@ def added_pair(served_store):
     wait_until(lambda: reloads(served_store) == before + 1, "the new certificate reloads HAProxy")
     wait_until(lambda: served_certificate(served_store, "late.example") == pair.certificate, "clients get the new certificate")
     return pair
+
+
+def test_reload_is_requested_once_another_reload_has_ended(store):
+    """During a reload, the socket of HAProxy's master process refuses connections."""
+    with socket.socket(socket.AF_UNIX) as master, concurrent.futures.ThreadPoolExecutor() as pool:
+        master.bind(str(store.directory / "master.sock"))
+        master.settimeout(10)
+        installing = pool.submit(store.install, {"www.pem": self_signed("www.example").pem})
+        wait_until((store.installed / "period").exists, "the certificate is installed")
+        time.sleep(1)  # the first request fails in this time
+        master.listen()
+        with master.accept()[0] as connection:
+            assert connection.recv(100) == b"reload\n"
+        installing.result()
 
 
 def test_haproxy_selects_the_certificate_by_name(served_store):
