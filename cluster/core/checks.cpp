@@ -441,7 +441,7 @@ void Checks::lost(const ShardId& shard, TimePoint now) {
   const auto entry = marathons_.find(FrameworkId{shard.agent.str()});
   if (shard.kind != ShardKind::marathon || entry == marathons_.end()) return;
   entry->second.own = false;
-  if (elected_) take_back_at_ = now + kTakeBack;
+  take_back_at_ = now + kTakeBack;  // this node may be elected before its client has stopped
 }
 
 bool Checks::take_wants_snapshot(TimePoint now) {

@@ -202,6 +202,16 @@ TEST_CASE("a watcher that loses its shard fetches a snapshot and reclaims the sh
   CHECK_FALSE(nodes.b.is_watching());
 }
 
+TEST_CASE("a node that is elected just after it lost its shard fetches a snapshot, too") {
+  Pair nodes;
+  nodes.a.elect(true);
+  nodes.a.observe(snapshot({}), kStart);
+  nodes.a.elect(false);
+  nodes.a.lost(marathon_shard(kMarathon), kStart);
+  nodes.a.elect(true);  // its client has kept running, and sends only changes
+  CHECK(nodes.a.take_wants_snapshot(kStart + Checks::kTakeBack));
+}
+
 TEST_CASE("a watcher deletes stale records that predate its takeover") {
   Checks node;
   node.set_self(NodeId{"a"}, 1);
