@@ -350,7 +350,10 @@ std::vector<std::string> MarathonModule::apps_without_tasks() const {
 }
 
 bool MarathonModule::has_app_list(const FrameworkId& framework) const {
-  return checks_.marathons().contains(framework);
+  const auto marathon = checks_.marathons().find(framework);
+  if (marathon == checks_.marathons().end()) return false;
+  // Results that were restored from disk come without a watcher, and without the apps.
+  return marathon->second.own || marathon->second.watcher != cluster::WatcherRecord{};
 }
 
 std::optional<std::size_t> MarathonModule::configured_instances(
