@@ -195,6 +195,7 @@ bool ClusterState::record(const ClusterDelta& delta) {
   held_own_tasks_.Set(static_cast<double>(cluster_.status(Clock::now()).own_held));
   timer_.cancel();  // the next deadline may have moved
   if (delta.empty() && delta.complete == delivered_complete_) return false;
+  task_index_.apply(delta);
   start_times_.note(delta, unix_seconds_now());
   delivered_complete_ = delta.complete;
   ++deltas_;

@@ -19,6 +19,7 @@
 #include "cluster/core/start_times.hpp"
 #include "daemon/changes.hpp"
 #include "daemon/dns/zone_cache.hpp"
+#include "daemon/queries/task_index.hpp"
 #include "daemon/runtime.hpp"
 #include "daemon/saver.hpp"
 
@@ -59,8 +60,8 @@ class ClusterState final : public Module {
 
   /// Logs and counts the records and updates that the cluster has skipped.
   void report_problems();
-  /// Updates the metrics, the change history and the saved state. Returns false if the delta
-  /// changes nothing.
+  /// Updates the metrics, the task index, the change history and the saved state. Returns false if
+  /// the delta changes nothing.
   bool record(const ClusterDelta& delta);
   /// Saves the state soon.
   void schedule_save();
@@ -70,6 +71,7 @@ class ClusterState final : public Module {
   cluster::Cluster& cluster() noexcept { return cluster_; }
   const cluster::Cluster& cluster() const noexcept { return cluster_; }
   const cluster::Table& view() const noexcept { return cluster_.view(); }
+  const TaskIndex& task_index() const noexcept { return task_index_; }
   const cluster::StartTimes& start_times() const noexcept { return start_times_; }
   cluster::External& static_vips() noexcept { return static_vips_; }
   RecentChanges& changes() noexcept { return changes_; }
@@ -97,6 +99,7 @@ class ClusterState final : public Module {
   prometheus::Gauge& held_own_tasks_;
   cluster::StartTimes start_times_;
   cluster::Cluster cluster_;
+  TaskIndex task_index_{cluster_.view()};
   cluster::External static_vips_;
   RecentChanges changes_;
   asio::steady_timer timer_;

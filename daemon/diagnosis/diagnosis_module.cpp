@@ -250,8 +250,9 @@ void DiagnosisModule::add_vips(AppFacts& facts) const {
 /// Returns nothing if neither Mesos nor the scheduler knows the app.
 std::optional<AppFacts> DiagnosisModule::local_facts(const std::string& name) const {
   const cluster::Table& view = modules_.state.view();
-  AppFacts facts{.id = name.starts_with('/') ? name : '/' + name,
-                 .tasks = tasks_of_app(view, modules_.scheduler.parse_app(name))};
+  AppFacts facts{
+      .id = name.starts_with('/') ? name : '/' + name,
+      .tasks = tasks_of_app(modules_.state.task_index(), modules_.scheduler.parse_app(name))};
   if (facts.tasks.empty()) {
     bool is_known =
         modules_.apps.health_of(facts.id, modules_.apps.known_facts()).since_seconds.has_value();
@@ -281,7 +282,7 @@ std::string DiagnosisModule::local_part(const std::string& argument) const {
   api::AppPart part;
   const AppName name = modules_.scheduler.parse_app(app);
   if (modules_.mesos.has_label_errors()) {
-    for (const auto& task : tasks_of_app(modules_.state.view(), name)) {
+    for (const auto& task : tasks_of_app(modules_.state.task_index(), name)) {
       for (const auto& error : modules_.mesos.label_errors(task->id)) {
         api::Diagnosis finding = diagnose_label(error);
         if (part.labels.size() == kMaxPartRows || std::ranges::count(part.labels, finding) > 0) {

@@ -137,6 +137,11 @@ std::vector<lb::Balancer::VipStatus> VipFilter::select(const lb::Balancer& balan
   return balancer.vips([this](const auto& vip) { return matches(vip); }, label_query_.host);
 }
 
+StoredTasks VipFilter::candidates(const TaskIndex& index) const {
+  // An allocated address has two kinds of label: its name, and the address itself.
+  return index.vip_candidates(label_query_.host == query_.host ? query_.host : "");
+}
+
 bool VipFilter::matches(const VipQuery& query, const std::string& host, Port port,
                         Protocol protocol) const {
   return query.match(host, std::to_string(port.number()), to_string(protocol)) >= min_match_;
@@ -162,6 +167,11 @@ bool VipFilter::matches(const TaskPort& port) const {
 bool VipFilter::matches(const Task& task) const {
   return empty_ ||
          std::ranges::any_of(task.ports, [this](const TaskPort& port) { return matches(port); });
+}
+
+StoredTasks TaskFilter::candidates(const TaskIndex& index) const {
+  if (!app.empty()) return index.app_candidates(app);
+  return id.empty() ? vip.candidates(index) : index.with_id(id);
 }
 
 bool TaskFilter::matches(const Task& task) const {

@@ -11,6 +11,7 @@
 #include "base/task.hpp"
 #include "base/vip_query.hpp"
 #include "cluster/core/table.hpp"
+#include "daemon/queries/task_index.hpp"
 #include "lb/io/balancer.hpp"
 
 /// VIPs and tasks in the HTTP API. Both identify a VIP by the same label: `web.marathon:80/tcp`, or
@@ -46,6 +47,8 @@ class VipFilter {
   bool empty() const noexcept { return empty_; }
   /// Returns the matching VIPs. For a VIP that exists, it does not visit the others.
   std::vector<lb::Balancer::VipStatus> select(const lb::Balancer& balancer) const;
+  /// Returns a superset of the matching tasks, sorted by key.
+  StoredTasks candidates(const TaskIndex& index) const;
   bool matches(const lb::Balancer::VipStatus&) const;
   bool matches(const TaskPort&) const;
   bool matches(const Task&) const;
@@ -65,6 +68,8 @@ struct TaskFilter {
   std::string node;  // an address or the ID of the Mesos agent
   AppName app;
   std::string id;
+  /// Returns a superset of the matching tasks, sorted by key, with all that `app` must note.
+  StoredTasks candidates(const TaskIndex& index) const;
   bool matches(const Task&) const;
 };
 

@@ -217,7 +217,7 @@ Reply handle_verdicts(ClusterQueries& queries, const ClusterState& cluster,
   const std::string from = request.text("from");
   if (trim(from).empty()) return text_reply(400, "from: expected an app");
   const auto node = IpAddress::parse(from);
-  TaskList tasks = node ? TaskList{} : tasks_of_app(cluster.view(), AppName{from});
+  TaskList tasks = node ? TaskList{} : tasks_of_app(cluster.task_index(), AppName{from});
   std::erase_if(tasks, [](const auto& task) { return task->state != TaskState::running; });
   if (node) {
     wanted.addresses = wanted.agent_addresses = {*node};

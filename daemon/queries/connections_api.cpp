@@ -1,6 +1,7 @@
 // /v1/connections: the open TCP connections to backends, from all nodes. Autoscalers read it, and
 // `muster drained` waits until there are none.
 
+#include <algorithm>
 #include <map>
 #include <set>
 #include <utility>
@@ -86,8 +87,26 @@ TaskLocation locate_task(const Task& task, const VipFilter& vip) {
   return location;
 }
 
-SelectedBackends select_backends(const std::vector<cluster::StoredTask::Ptr>& tasks,
-                                 TaskSelector selector) {
+/// Returns a superset of the selected tasks.
+StoredTasks candidate_tasks(const ClusterState& state, const TaskSelector& selector) {
+  const TaskIndex& index = state.task_index();
+  if (selector.ids.empty()) {
+    return selector.app.empty() ? selector.vip.candidates(index)
+                                : index.app_candidates(selector.app);
+  }
+  StoredTasks tasks;
+  for (const std::string& id : selector.ids) {
+    const StoredTasks found = index.with_id(id);
+    // Any other task may have taken over the endpoints of a task that has ended.
+    if (found.empty()) return state.view().list();
+    tasks.insert(tasks.end(), found.begin(), found.end());
+  }
+  // The order decides which task owns a shared endpoint.
+  std::ranges::sort(tasks, {}, [](const auto& stored) { return key_of(stored->task()); });
+  return tasks;
+}
+
+SelectedBackends select_backends(const StoredTasks& tasks, TaskSelector selector) {
   SelectedBackends found;
   const bool by_id = !selector.ids.empty();
   if (by_id) selector.vip = VipFilter{""};
@@ -188,7 +207,7 @@ api::Connections sum_connections(const SelectedBackends& selected,
 asio::awaitable<Reply> query_connections(const QueryModule::Dependencies* modules,
                                          std::shared_ptr<RecentTasks> recent,
                                          TaskSelector selector) {
-  auto select = [tasks = modules->state.view().list(), selector] {
+  auto select = [tasks = candidate_tasks(modules->state, selector), selector] {
     return select_backends(tasks, selector);
   };
   auto selecting = on_worker<SelectedBackends>(modules->runtime.responses, std::move(select));

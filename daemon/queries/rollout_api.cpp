@@ -28,7 +28,7 @@ constexpr std::size_t kMaxLabelError = 900;         // fits into one response to
 constexpr std::size_t kMaxRolloutResponse = 1'000;  // a hash and a reason
 
 AppTasks tasks_named(const QueryModule::Dependencies& modules, const std::string& app) {
-  return tasks_of_app(modules.state.view(), modules.scheduler.parse_app(app));
+  return tasks_of_app(modules.state.task_index(), modules.scheduler.parse_app(app));
 }
 
 /// Keeps the tasks of the framework with this name or ID. An empty name keeps all tasks.

@@ -25,7 +25,7 @@ std::string serialize_task(const api::Task& task) {
 
 /// Serializes task by task, because a JSON tree of 100,000 tasks is many times larger than its
 /// text.
-HttpResponse tasks_response(const std::vector<cluster::StoredTask::Ptr>& tasks, TaskFilter filter,
+HttpResponse tasks_response(const StoredTasks& tasks, TaskFilter filter,
                             const std::map<TaskKey, std::string>& health_reasons) {
   for (const auto& stored : tasks) filter.app.note(stored->id());
   std::string body = "[";
@@ -59,7 +59,8 @@ void add_tasks_route(Router& router, const QueryModule::Dependencies& modules) {
                       .node = request.text("node"),
                       .app = modules.scheduler.parse_app(request.text("app")),
                       .id = request.text("id")};
-    return cacheable({[tasks = view.list(), filter = std::move(filter),
+    StoredTasks candidates = filter.candidates(modules.state.task_index());
+    return cacheable({[tasks = std::move(candidates), filter = std::move(filter),
                        reasons = modules.scheduler.health_reasons()] {
                         return tasks_response(tasks, filter, reasons);
                       },

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -10,6 +9,7 @@
 
 #include "base/rng.hpp"
 #include "base/task_identity.hpp"
+#include "daemon/lb/listings.hpp"
 #include "tests/support/seeds.hpp"
 #include "tests/unit/cluster/samples.hpp"
 
@@ -34,34 +34,65 @@ Task random_task(Rng& rng, int number) {
   const std::array<std::string, 4> ids{prefix + ".instance-" + uuid + "._app.1",
                                        prefix + ".instance-" + uuid + ".api.1", prefix + '.' + uuid,
                                        "task" + std::to_string(number)};
-  Task task = testing::make_task(ids.at(rng.below(ids.size())));
+  Task task =
+      testing::make_task(ids.at(rng.below(ids.size())), "a1", rng.below(2) == 0 ? "f1" : "f2");
+  const std::array<decltype(VipLabel::host), 5> hosts{
+      VipName{"web.marathon"}, VipName{"web.a.marathon"}, VipName{"api.other"},
+      testing::ip("10.1.2.3"), testing::ip("fd00::1")};
+  task.ports.front().vips = {{hosts.at(rng.below(hosts.size())), testing::port(80)}};
   task.name = random_app_text(rng);
   task.discovery_name = rng.below(2) == 0 ? "" : random_app_text(rng);
   return task;
 }
 
-void fill(cluster::Table& view, const std::vector<Task>& tasks) {
-  using cluster::encode;
-  using cluster::record_key;
-  const Agent agent = testing::make_agent("a1");
-  const Framework framework = testing::make_framework("f1");
-  std::vector<cluster::RecordWrite> writes{
-      {cluster::shard_of(agent), record_key(agent.id), *encode(agent)},
-      {{cluster::ShardKind::frameworks, {}}, record_key(framework.id), *encode(framework)}};
-  writes.reserve(writes.size() + tasks.size());
-  for (const Task& task : tasks) {
-    writes.push_back({cluster::shard_of(task), record_key(key_of(task)), *encode(task)});
+/// A view with two frameworks, and its index.
+struct IndexedView {
+  IndexedView() {
+    const Agent agent = testing::make_agent("a1");
+    write({cluster::shard_of(agent), cluster::record_key(agent.id), *cluster::encode(agent)});
+    for (const char* const id : {"f1", "f2"}) {
+      const Framework framework = testing::make_framework(id);
+      write({{cluster::ShardKind::frameworks, {}},
+             cluster::record_key(framework.id),
+             *cluster::encode(framework)});
+    }
   }
-  view.apply(writes);
+  void write(const cluster::RecordWrite& record) { index.apply(view.apply({&record, 1})); }
+  void put(const Task& task) {
+    write({cluster::shard_of(task), cluster::record_key(key_of(task)), *cluster::encode(task)});
+  }
+  void remove(const Task& task) {
+    write({cluster::shard_of(task), cluster::record_key(key_of(task)), {}});
+  }
+  /// Adds random tasks, and then renames or removes some. Returns all versions of the tasks.
+  std::vector<Task> fill(Rng& rng) {
+    std::vector<Task> tasks(100);
+    for (int number = 0; Task & task : tasks) put(task = random_task(rng, number++));
+    for (int i = 0; i < 20; ++i) {
+      Task renamed = tasks.at(rng.below(tasks.size()));
+      renamed.name = random_app_text(rng);
+      put(tasks.emplace_back(renamed));
+      remove(tasks.at(rng.below(tasks.size())));
+    }
+    return tasks;
+  }
+
+  cluster::Table view;
+  TaskIndex index{view};
+};
+
+std::vector<TaskKey> matching_keys(const StoredTasks& tasks, TaskFilter filter) {
+  for (const auto& stored : tasks) filter.app.note(stored->id());
+  std::vector<TaskKey> keys;
+  for (const auto& stored : tasks) {
+    if (const Task task = stored->task(); filter.matches(task)) keys.push_back(key_of(task));
+  }
+  return keys;
 }
 
-std::set<TaskId> matching_ids(const std::vector<Task>& tasks, AppName name) {
-  for (const Task& task : tasks) name.note(task.id);
-  std::set<TaskId> ids;
-  for (const Task& task : tasks) {
-    if (name.matches(task.id, task.name, task.discovery_name)) ids.insert(task.id);
-  }
-  return ids;
+TaskFilter task_filter(const std::string& app, const std::string& vip = {},
+                       const std::string& id = {}) {
+  return {.vip = VipFilter{vip}, .node = {}, .app = AppName{app}, .id = id};
 }
 
 TEST_CASE("the search for an app finds exactly the tasks that its name matches") {
@@ -69,21 +100,70 @@ TEST_CASE("the search for an app finds exactly the tasks that its name matches")
   testing::for_each_seed(10, [&matches](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     Rng rng{seed};
-    std::vector<Task> tasks(100);
-    for (int number = 0; Task & task : tasks) task = random_task(rng, number++);
-    cluster::Table view;
-    fill(view, tasks);
-    for (const Task& task : tasks) {
+    IndexedView cluster;
+    for (const Task& task : cluster.fill(rng)) {
       for (const std::string& text : {app_id_of(task), task.name, random_app_text(rng)}) {
         CAPTURE(text);
-        std::set<TaskId> found;
-        for (const auto& match : tasks_of_app(view, AppName{text})) found.insert(match->id);
-        REQUIRE(found == matching_ids(tasks, AppName{text}));
+        std::vector<TaskKey> found;
+        for (const auto& match : tasks_of_app(cluster.index, AppName{text}))
+          found.push_back(key_of(*match));
+        REQUIRE(found == matching_keys(cluster.view.list(), task_filter(text)));
         matches += found.size();
       }
     }
   });
   CHECK(matches > 100);
+}
+
+TEST_CASE("a task filter selects the same tasks from its candidates as from the whole view") {
+  const std::array<std::string, 10> vips{"",
+                                         "web",
+                                         "/WEB:80",
+                                         "web.a",
+                                         "web.marathon:80/tcp",
+                                         "api.other.l4lb.thisdcos.directory",
+                                         "10.1.2.3:80",
+                                         "[fd00::1]",
+                                         "fd00::1:80",
+                                         ":80"};
+  std::size_t matches = 0;
+  testing::for_each_seed(5, [&](std::uint64_t seed) {
+    MUSTER_SHOW_SEED(seed);
+    Rng rng{seed};
+    IndexedView cluster;
+    for (const Task& task : cluster.fill(rng)) {
+      const std::array<std::string, 5> apps{"", "", "/", task.name, task.discovery_name};
+      const TaskFilter filter =
+          task_filter(apps.at(rng.below(apps.size())), vips.at(rng.below(vips.size())),
+                      rng.below(3) == 0 ? task.id.str() : "");
+      const auto found = matching_keys(filter.candidates(cluster.index), filter);
+      REQUIRE(found == matching_keys(cluster.view.list(), filter));
+      matches += found.size();
+    }
+  });
+  CHECK(matches > 100);
+}
+
+TEST_CASE("a search by app, VIP or ID does not visit the tasks of other apps") {
+  IndexedView cluster;
+  std::vector<Task> tasks;
+  for (int number = 0; number < 200; ++number) {
+    const std::string app = "app" + std::to_string(number % 100);
+    Task& task = tasks.emplace_back(testing::make_task(app + '.' + std::to_string(number)));
+    task.name = app;
+    task.ports.front().vips = {{VipName{"vip-" + app + ".marathon"}, testing::port(80)}};
+    cluster.put(task);
+  }
+  CHECK(task_filter("/App7").candidates(cluster.index).size() == 2);
+  CHECK(task_filter("", "vip-app7:80").candidates(cluster.index).size() == 2);
+  CHECK(task_filter("", "", "app7.7").candidates(cluster.index).size() == 1);
+  CHECK(task_filter("unknown").candidates(cluster.index).empty());
+
+  // The range ends with the app, so a new task within it is no candidate.
+  cluster.remove(tasks.at(7));
+  cluster.remove(tasks.at(107));
+  cluster.put(testing::make_task("app7.5"));
+  CHECK(task_filter("app7").candidates(cluster.index).empty());
 }
 
 }  // namespace
