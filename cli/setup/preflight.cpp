@@ -4,7 +4,6 @@
 #include <chrono>
 #include <cstdio>
 #include <filesystem>
-#include <iterator>
 #include <string_view>
 #include <thread>
 #include <unistd.h>
@@ -202,7 +201,6 @@ std::string check_drivers(const Config& given, CheckOutput& out) {
   for (const std::string name : {"nft", "ipvs", "bpf"}) {
     auto findings = lb::check_driver(name, config, given.lb.ipset_helper);
     const bool works = std::ranges::count(findings, Level::missing, &PreflightResult::level) == 0;
-    if (!works) std::ranges::move(host::check_driver_packages(name), std::back_inserter(findings));
     // `auto` selects the first driver that works, and never bpf.
     const bool eligible = given.lb.driver == name || (given.lb.driver == "auto" && name != "bpf");
     if (works && eligible && selected.empty()) selected = name;
