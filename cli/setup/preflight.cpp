@@ -16,7 +16,6 @@
 #include "cli/setup/docker.hpp"
 #include "cli/show/status.hpp"
 #include "cli/table.hpp"
-#include "cli/trace/packet_queues.hpp"
 #include "config/own_address.hpp"
 #include "config/startup.hpp"
 #include "host/port_owner.hpp"
@@ -94,16 +93,6 @@ void check_address(Config& config, CheckOutput& out) {
   }
   config.node.found = found->address;
   out.show({Level::good, found->address.to_string() + ": " + found->reason, ""});
-}
-
-// Rules of another balancer's that outlived it. Without them there is nothing to say.
-void check_queues(CheckOutput& out) {
-  for (const std::string& rule : cli::orphaned_queue_rules()) {
-    std::string mend = rule;
-    if (const std::size_t add = mend.find(" -A "); add != std::string::npos) mend[add + 2] = 'D';
-    out.show({PreflightResult::Level::advice,
-              "connections may hang: an NFQUEUE rule has no listening process: " + rule, mend});
-  }
 }
 
 // Returns the status of the daemon on this host, if one is running.
@@ -245,7 +234,6 @@ int preflight(const std::string& config_file, bool json,
       out.show(finding);
     }
   }
-  check_queues(out);
   check_address(given, out);
   const bool overlay_works = show_section("overlay networks", check_networks(given), out);
   const std::vector<PreflightResult> docker = check_docker(given);

@@ -13,7 +13,6 @@
 #include "cli/show/find_vip.hpp"
 #include "cli/table.hpp"
 #include "cli/trace/container_path.hpp"
-#include "cli/trace/packet_queues.hpp"
 #include "cli/trace/probe.hpp"
 #include "cli/trace/trace_app.hpp"
 #include "cli/trace/trace_host.hpp"
@@ -151,11 +150,6 @@ void check_connection(const Vip& vip, const std::vector<BackendState>& states, V
                      "skipped: UDP services cannot be tested with a generic probe");
   }
   const Probe probe = connect_to({vip.endpoint}, kConnectLimit).front();
-  for (const std::string& rule :
-       probe.accepted ? std::vector<std::string>{} : orphaned_queue_rules()) {
-    steps.add(failed, "packets",
-              "dropped by an NFQUEUE rule that has no listening process: " + rule);
-  }
   std::vector<Endpoint> backends;
   for (const BackendState& row : states) {
     const auto endpoint = Endpoint::parse(row.endpoint);

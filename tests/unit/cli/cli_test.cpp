@@ -17,7 +17,6 @@
 #include "cli/show/find_vip.hpp"
 #include "cli/show/status.hpp"
 #include "cli/table.hpp"
-#include "cli/trace/packet_queues.hpp"
 #include "gossip/io/seal.hpp"
 #include "tests/support/test_folder.hpp"
 
@@ -90,19 +89,6 @@ TEST_CASE("status says by which rules driver ipvs guards its VIPs") {
   // Daemons of earlier versions do not say it.
   CHECK(balancer_line({.driver = "ipvs", .vips = 2, .backends = 2, .last_error = ""}) ==
         "ipvs, 2 VIPs, 2 backends");
-}
-
-TEST_CASE("rules that hand packets to nobody are found") {
-  const std::string saved =
-      "*raw\n:OUTPUT ACCEPT [0:0]\n"
-      "-A OUTPUT -p tcp -m set --match-set minuteman dst,dst -j NFQUEUE --queue-balance 50:58\n"
-      "-A OUTPUT -p udp -j NFQUEUE --queue-num 3\n-A OUTPUT -j NFQUEUE --queue-num 4 "
-      "--queue-bypass\n"
-      "COMMIT\n*filter\n-A INPUT -j ACCEPT\nCOMMIT\n";
-  CHECK(orphaned_queue_rules(saved, {}).size() == 2);
-  CHECK(orphaned_queue_rules(saved, {3, 54}).empty());
-  CHECK(orphaned_queue_rules(saved, {49, 50}) ==
-        std::vector<std::string>{"iptables -t raw -A OUTPUT -p udp -j NFQUEUE --queue-num 3"});
 }
 
 json::value vip(const std::string& name, const std::string& address,
