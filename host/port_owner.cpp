@@ -1,72 +1,39 @@
 #include "host/port_owner.hpp"
 
 #include <algorithm>
-#include <array>
 #include <fstream>
-#include <sstream>
-#include <string_view>
+#include <netinet/in.h>
+#include <optional>
 #include <vector>
 
 #include <boost/system/errc.hpp>
 
+#include "base/io/socket_diag.hpp"
 #include "base/io/users.hpp"
-#include "base/text.hpp"
 
 namespace muster::host {
 namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::string_view kListens = "0A";       // TCP_LISTEN, in /proc/net/tcp
 constexpr std::size_t kMaxProcesses = 1'000'000;  // looked into
 
-struct Socket {
-  std::string inode;
-  std::string user;
-};
-
-unsigned hex(std::string_view text) {
-  return parse_number<unsigned>(text, 16).value_or(0);
+bool overlaps(const Endpoint& bound, const Endpoint& wanted) {
+  return bound.port == wanted.port &&
+         (bound.address == wanted.address || bound.address.is_unspecified() ||
+          wanted.address.is_unspecified());
 }
 
-// `0100007F:0035`: the octets of each 32 bits are in the order of this machine.
-bool in_the_way(std::string_view local, const Endpoint& wanted) {
-  const std::size_t colon = local.find(':');
-  if (colon == std::string_view::npos || hex(local.substr(colon + 1)) != wanted.port.number()) {
-    return false;
-  }
-  const std::string_view address = local.substr(0, colon);
-  if (address.find_first_not_of('0') == std::string_view::npos) return true;  // all addresses
-  if (wanted.address.is_unspecified()) return true;
-  const auto octets = wanted.address.octets();
-  if (address.size() != 2 * octets.size()) return false;
-  for (std::size_t i = 0; i < octets.size(); ++i) {
-    const std::size_t at = 4 * (i / 4) + (3 - i % 4);
-    if (hex(address.substr(2 * at, 2)) != octets[i]) return false;
-  }
-  return true;
-}
-
-std::string name_of(const std::string& uid) {
-  const auto user = find_user(static_cast<uid_t>(std::strtoul(uid.c_str(), nullptr, 10)));
-  return user ? user->name : uid;
-}
-
-// The first socket in the way. Fields: proc(5), /proc/net/tcp.
-Socket find_socket(const fs::path& table, bool tcp, const std::vector<Endpoint>& wanted) {
-  std::ifstream in{table};
-  std::string line;
-  std::getline(in, line);  // the heads of the columns
-  while (std::getline(in, line)) {
-    std::istringstream words{line};
-    std::array<std::string, 10> field;
-    for (std::string& each : field) words >> each;
-    if (tcp && field[3] != kListens) continue;
-    if (std::ranges::any_of(wanted, [&](const auto& at) { return in_the_way(field[1], at); })) {
-      return {field[9], name_of(field[7])};
-    }
-  }
-  return {};
+/// Returns the first socket that keeps another from being bound to one of `wanted`.
+std::optional<inet_diag_msg> find_socket(std::uint8_t protocol,
+                                         const std::vector<Endpoint>& wanted) {
+  std::optional<inet_diag_msg> found;
+  const std::uint32_t states = protocol == IPPROTO_TCP ? diag::kListening : ~0U;
+  (void)diag::each_socket(protocol, states, 0, [&](const diag::InetSocket& socket) {
+    const auto conflicts = [&socket](const Endpoint& at) { return overlaps(socket.local, at); };
+    if (!found && std::ranges::any_of(wanted, conflicts)) found = socket.header;
+  });
+  return found;
 }
 
 bool has_socket(const fs::path& process, const std::string& socket) {
@@ -105,15 +72,14 @@ std::string holder(const fs::path& proc, const std::string& inode) {
 
 std::string port_owner(const std::vector<Endpoint>& wanted, Transport transport,
                        const fs::path& proc) {
-  for (const char* table : {"tcp", "tcp6", "udp", "udp6"}) {
-    const bool tcp = std::string_view{table}.starts_with("tcp");
-    if (!tcp && transport == Transport::tcp) continue;
-    const Socket found = find_socket(proc / "net" / table, tcp, wanted);
-    if (found.inode.empty()) continue;
-    const std::string program = holder(proc, found.inode);
-    return program.empty() ? "a process of user " + found.user : program;
+  auto socket = find_socket(IPPROTO_TCP, wanted);
+  if (!socket && transport != Transport::tcp) socket = find_socket(IPPROTO_UDP, wanted);
+  if (!socket) return {};
+  if (std::string program = holder(proc, std::to_string(socket->idiag_inode)); !program.empty()) {
+    return program;
   }
-  return {};
+  const auto user = find_user(uid_t{socket->idiag_uid});
+  return "a process of user " + (user ? user->name : std::to_string(socket->idiag_uid));
 }
 
 std::string bind_advice(const ErrorCode& error, const std::vector<Endpoint>& wanted,

@@ -2,6 +2,7 @@
 
 #include <filesystem>
 #include <fstream>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <boost/asio/io_context.hpp>
@@ -40,27 +41,24 @@ TEST_CASE("who has a port is named: this very process here") {
   CHECK(port_owner({at("127.0.0.9", tcp.local_endpoint().port())}).ends_with(own()));
 }
 
-/// A /proc in which each process has the one UDP socket that there is, on 127.0.0.1:53.
-void add_process(const std::filesystem::path& proc, const std::string& pid, const char* name) {
-  std::filesystem::create_directories(proc / pid / "fd");
-  std::filesystem::create_symlink("socket:[4711]", proc / pid / "fd" / "9");
-  std::ofstream{proc / pid / "comm"} << name << '\n';
-}
-
 TEST_CASE("a socket that systemd keeps for a service is the service's") {
-  const muster::testing::TestFolder folder;
-  const std::filesystem::path proc = folder.path();
-  std::filesystem::create_directory(proc / "net");
-  std::ofstream{proc / "net" / "udp"}
-      << "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  "
-         "timeout inode\n"
-      << "  1: 0100007F:0035 00000000:0000 07 00000000:00000000 00:00000000 00000000   998        "
-         "0 4711 2 0 0\n";
-  const std::vector<Endpoint> wanted{at("127.0.0.1", 53)};
-  add_process(proc, "1", "systemd");
-  const auto owner = [&] { return port_owner(wanted, Transport::udp_and_tcp, proc); };
-  CHECK(owner() == "systemd (pid 1)");  // nobody else has it
-  add_process(proc, "812", "muster");
+  asio::io_context context;
+  asio::ip::udp::socket udp{context, {asio::ip::make_address("127.0.0.1"), 0}};
+  struct stat status {};
+  REQUIRE(::fstat(udp.native_handle(), &status) == 0);
+  const muster::testing::TestFolder proc;
+  const auto add_holder = [&](const std::string& pid, const char* name) {
+    std::filesystem::create_directories(proc.path() / pid / "fd");
+    std::filesystem::create_symlink("socket:[" + std::to_string(status.st_ino) + ']',
+                                    proc.path() / pid / "fd" / "9");
+    std::ofstream{proc.path() / pid / "comm"} << name << '\n';
+  };
+  const std::vector<Endpoint> wanted{at("127.0.0.1", udp.local_endpoint().port())};
+  const auto owner = [&] { return port_owner(wanted, Transport::udp_and_tcp, proc.path()); };
+  CHECK(owner().starts_with("a process of user "));
+  add_holder("1", "systemd");
+  CHECK(owner() == "systemd (pid 1)");
+  add_holder("812", "muster");
   CHECK(owner() == "muster (pid 812)");
 }
 
