@@ -11,7 +11,7 @@ muster_library(base::json
 
 # base::system and base::netlink do not use Asio, so that the small helper programs can link them.
 muster_library(base::system
-  HEADERS io/local_addresses.hpp io/process.hpp io/state_file.hpp io/unique_fd.hpp io/unsynced_file.hpp
+  HEADERS io/local_addresses.hpp io/process.hpp io/state_file.hpp io/sysctl.hpp io/unique_fd.hpp io/unsynced_file.hpp
   SOURCES io/local_addresses.cpp io/process.cpp io/state_file.cpp io/unique_fd.cpp io/unsynced_file.cpp
   DEPENDS muster::base)
 

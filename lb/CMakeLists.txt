@@ -69,7 +69,7 @@ muster_library(lb::io
     io/ipvs/cleanup.hpp io/ipvs/driver.hpp io/ipvs/guard.hpp io/ipvs/guards.hpp
     io/ipvs/guards_parts.hpp io/ipvs/kernel.hpp io/ipvs/messages.hpp io/ipvs/plan.hpp
     io/kernel/conntrack.hpp io/kernel/driver.hpp io/kernel/flow_timeouts.hpp io/kernel/limits.hpp
-    io/kernel/monitor.hpp io/kernel/routes.hpp io/kernel/sysctl.hpp
+    io/kernel/monitor.hpp io/kernel/routes.hpp
     io/kernel/tcp_reset.hpp io/kernel/unanswered.hpp
     io/netns/client.hpp io/netns/folder_watch.hpp io/netns/namespace_metrics.hpp io/netns/namespaces.hpp
     io/nft/affinity.hpp io/nft/driver.hpp io/nft/elements.hpp io/nft/link.hpp io/nft/notes.hpp

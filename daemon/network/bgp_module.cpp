@@ -6,7 +6,6 @@
 #include "base/io/task_group.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/lb/lb_module.hpp"
-#include "lb/io/kernel/sysctl.hpp"
 #include "network/io/bgp/vip_lease.hpp"
 #include "network/io/bgp/vip_obstacles.hpp"
 
@@ -22,26 +21,6 @@ bool has_outside_clients(const Config& config, Family family) {
   return std::ranges::any_of(config.lb.outside, [family](const Prefix& clients) {
     return clients.address.family() == family;
   });
-}
-
-/// Returns why the kernel does not forward packets of `family`, or an empty string if it does.
-std::string forwarding_obstacle(Family family) {
-  const std::string name =
-      family == Family::v4 ? "net.ipv4.ip_forward" : "net.ipv6.conf.all.forwarding";
-  std::string path = "/proc/sys/" + name;
-  std::ranges::replace(path, '.', '/');
-  if (lb::is_sysctl_on(path)) return {};
-  return "IP forwarding is disabled; run `sysctl -w " + name + "=1`";
-}
-
-/// Returns why the host's settings make connections to the range fail, or an empty string.
-std::string host_obstacle(const Prefix& vip_range, const std::vector<Prefix>& clients,
-                          const std::vector<IpAddress>& node_addresses) {
-  if (std::string obstacle = forwarding_obstacle(vip_range.address.family()); !obstacle.empty()) {
-    return obstacle;
-  }
-  const auto obstacle = network::find_vip_obstacle(vip_range, clients, node_addresses);
-  return obstacle ? obstacle->cause + "; " + obstacle->fix : "";
 }
 
 }  // namespace
@@ -99,8 +78,10 @@ void BgpModule::update_lease(Family family) {
   const Config& config = runtime_.config;
   const Prefix range =
       *Prefix::parse(family == Family::v4 ? config.lb.vip_range_v4 : config.lb.vip_range_v6);
-  std::string obstacle = host_obstacle(range, config.lb.outside, config.node.addresses());
-  if (!obstacle.empty()) {
+  std::string obstacle;
+  if (const auto found =
+          network::find_vip_obstacle(range, config.lb.outside, config.node.addresses())) {
+    obstacle = found->cause + "; " + found->fix;
     (void)network::revoke_vip_lease(family);
   } else {
     obstacle = balancer_obstacle();

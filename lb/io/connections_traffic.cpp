@@ -11,8 +11,8 @@
 #include "base/io/cpu_time.hpp"
 #include "base/io/netlink.hpp"
 #include "base/io/socket_diag.hpp"
+#include "base/io/sysctl.hpp"
 #include "lb/io/kernel/conntrack.hpp"
-#include "lb/io/kernel/sysctl.hpp"
 
 namespace muster::lb {
 namespace {

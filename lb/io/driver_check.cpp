@@ -5,11 +5,11 @@
 
 #include "base/io/kernel_features.hpp"
 #include "base/io/netlink.hpp"
+#include "base/io/sysctl.hpp"
 #include "lb/io/driver_choice.hpp"
 #include "lb/io/firewall/chains.hpp"
 #include "lb/io/ipvs/messages.hpp"
 #include "lb/io/kernel/routes.hpp"
-#include "lb/io/kernel/sysctl.hpp"
 #include "lb/io/nft/rules.hpp"
 
 namespace muster::lb {
@@ -33,25 +33,13 @@ void check_ipvs_schedulers(const DriverConfig& config, std::vector<PreflightResu
 }
 
 void check_forwarding(const DriverConfig& config, std::vector<PreflightResult>& findings) {
-  struct Forwarding {
-    bool wanted;
-    const char* path;
-    const char* key;
-  };
-  for (const auto& [wanted, path, key] :
-       {Forwarding{config.range_v4.has_value(), "/proc/sys/net/ipv4/ip_forward",
-                   "net.ipv4.ip_forward"},
-        Forwarding{config.range_v6.has_value(), "/proc/sys/net/ipv6/conf/all/forwarding",
-                   "net.ipv6.conf.all.forwarding"}}) {
-    if (!wanted) continue;
-    if (is_sysctl_on(path)) {
-      findings.push_back({Level::good, std::string{key} + " is enabled"});
-    } else {
-      findings.push_back({Level::advice,
-                          std::string{key} + " is disabled: host processes can reach VIPs, but "
-                                             "containers that have their own IP address cannot",
-                          "sysctl -w " + std::string{key} + "=1"});
-    }
+  for (const auto& range : {config.range_v4, config.range_v6}) {
+    const auto setting = range ? disabled_forwarding(range->address.family()) : std::nullopt;
+    if (!setting) continue;
+    findings.push_back({Level::advice,
+                        *setting + " is disabled: host processes can reach VIPs, but "
+                                   "containers that have their own IP address cannot",
+                        "sysctl -w " + *setting + "=1"});
   }
 }
 

@@ -5,8 +5,7 @@
 #include <linux/netfilter.h>
 
 #include "base/io/rtnetlink.hpp"
-#include "base/io/state_file.hpp"
-#include "base/text.hpp"
+#include "base/io/sysctl.hpp"
 
 namespace muster::firewall {
 namespace {
@@ -46,15 +45,6 @@ std::vector<Hop> request_hops(const Connection& connection, const std::string& f
   if (out == "lo") return {{NF_INET_PRE_ROUTING, in, ""}, {NF_INET_LOCAL_IN, in, ""}};
   return {
       {NF_INET_PRE_ROUTING, in, ""}, {NF_INET_FORWARD, in, out}, {NF_INET_POST_ROUTING, in, out}};
-}
-
-Obstacle check_forwarding(const Packet& packet) {
-  const std::string setting = packet.source.is_v4() ? "net/ipv4/conf/" + packet.in + "/forwarding"
-                                                    : "net/ipv6/conf/all/forwarding";
-  const auto value = read_text("/proc/sys/" + setting);
-  if (!value || trim(*value) != "0") return std::nullopt;
-  return "the sysctl " + setting + " is 0; run `sysctl -w " +
-         (packet.source.is_v4() ? "net.ipv4.ip_forward" : setting) + "=1`";
 }
 
 /// `arrival` is the response's destination before conntrack reverses a translation of the source.
@@ -116,7 +106,10 @@ std::optional<std::string> ObstacleFinder::find(const Connection& connection) {
   if (to != connection.destination) packet.before_dnat = connection.destination;
 
   const bool is_forwarded = !in.empty() && packet.out != "lo";
-  if (auto found = is_forwarded ? check_forwarding(packet) : std::nullopt) return found;
+  if (const auto setting = disabled_forwarding(packet.source.family(), in);
+      setting && is_forwarded) {
+    return "IP forwarding is disabled; run `sysctl -w " + *setting + "=1`";
+  }
   if (auto found = find_chain(rules, packet, request_hops(connection, first->link, packet.out))) {
     return found;
   }

@@ -9,8 +9,8 @@
 #include <linux/netfilter/nfnetlink_cttimeout.h>
 
 #include "base/io/nft/tables.hpp"
+#include "base/io/sysctl.hpp"
 #include "lb/io/kernel/conntrack.hpp"
-#include "lb/io/kernel/sysctl.hpp"
 #include "lb/io/nft/schema.hpp"
 
 namespace muster::lb {

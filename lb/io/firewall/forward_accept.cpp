@@ -6,8 +6,8 @@
 #include <set>
 #include <utility>
 
+#include "base/io/sysctl.hpp"
 #include "lb/io/firewall/chains.hpp"
-#include "lb/io/kernel/sysctl.hpp"
 #include "lb/io/nft/link.hpp"
 #include "lb/io/nft/rules.hpp"
 
@@ -16,9 +16,8 @@ namespace {
 
 /// Whether this node forwards what such a table sees.
 bool forwards(forward::Kind kind) {
-  const bool v4 = kind != forward::Kind::ip6 && is_sysctl_on("/proc/sys/net/ipv4/ip_forward");
-  return v4 ||
-         (kind != forward::Kind::ip && is_sysctl_on("/proc/sys/net/ipv6/conf/all/forwarding"));
+  return (kind != forward::Kind::ip6 && !disabled_forwarding(Family::v4)) ||
+         (kind != forward::Kind::ip && !disabled_forwarding(Family::v6));
 }
 
 std::string name_of(const forward::Table& table, const std::string& chain) {

@@ -8,6 +8,7 @@
 #include <utility>
 #include <variant>
 
+#include "base/io/sysctl.hpp"
 #include "lb/core/ipset_protocol.hpp"
 #include "lb/core/kinds.hpp"
 #include "lb/io/ipset/client.hpp"
@@ -15,7 +16,6 @@
 #include "lb/io/ipset/sets.hpp"
 #include "lb/io/ipvs/guards.hpp"
 #include "lb/io/ipvs/guards_parts.hpp"
-#include "lb/io/kernel/sysctl.hpp"
 
 namespace muster::lb::ipvs {
 namespace {
@@ -293,9 +293,7 @@ std::optional<Result<ForwardOutcome>> IptablesGuard::keep_forward(
   if (wanted.empty()) {
     std::copy_if(report->dropping.begin(), report->dropping.end(),
                  std::back_inserter(outcome.dropping), [](const std::string& chain) {
-                   return is_sysctl_on(chain.starts_with("ip6")
-                                           ? "/proc/sys/net/ipv6/conf/all/forwarding"
-                                           : "/proc/sys/net/ipv4/ip_forward");
+                   return !disabled_forwarding(chain.starts_with("ip6") ? Family::v6 : Family::v4);
                  });
   } else {
     outcome.standing = {"ip filter FORWARD", "ip6 filter FORWARD"};

@@ -5,7 +5,7 @@
 
 #include <linux/netfilter/nfnetlink_cttimeout.h>
 
-#include "lb/io/kernel/sysctl.hpp"
+#include "base/io/sysctl.hpp"
 
 namespace muster::lb {
 namespace {

@@ -7,7 +7,7 @@
 #include <sstream>
 
 #include "base/io/socket_diag.hpp"
-#include "lb/io/kernel/sysctl.hpp"
+#include "base/io/sysctl.hpp"
 #include "metrics/instruments.hpp"
 
 namespace muster::lb {

@@ -9,8 +9,8 @@
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 
+#include "base/io/sysctl.hpp"
 #include "lb/io/kernel/routes.hpp"
-#include "lb/io/kernel/sysctl.hpp"
 #include "lb/io/nft/elements.hpp"
 #include "lb/io/nft/final_counts.hpp"
 #include "lb/io/nft/schema.hpp"

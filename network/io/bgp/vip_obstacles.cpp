@@ -4,16 +4,11 @@
 #include <set>
 
 #include "base/io/rtnetlink.hpp"
-#include "base/io/state_file.hpp"
+#include "base/io/sysctl.hpp"
 #include "network/core/bgp.hpp"
 
 namespace muster::network {
 namespace {
-
-bool is_disabled(const std::string& setting) {
-  const auto text = read_text("/proc/sys/" + setting);
-  return text && text->starts_with('0');
-}
 
 std::set<std::uint32_t> receiving_links(netlink::Socket& socket, const std::vector<Prefix>& clients,
                                         const std::vector<IpAddress>& node_addresses) {
@@ -34,21 +29,15 @@ std::set<std::uint32_t> receiving_links(netlink::Socket& socket, const std::vect
   return links;
 }
 
-/// IPv4 forwarding is a setting of the receiving interface. IPv6 has only the global setting.
-std::optional<VipObstacle> check_interfaces(netlink::Socket& socket,
-                                            const std::vector<Prefix>& clients,
-                                            const std::vector<IpAddress>& node_addresses) {
-  if (is_disabled("net/ipv4/ip_forward")) return std::nullopt;
-  for (const std::uint32_t index : receiving_links(socket, clients, node_addresses)) {
+std::optional<VipObstacle> check_receiving_links(netlink::Socket& socket, Family family,
+                                                 const std::set<std::uint32_t>& links) {
+  auto setting = disabled_forwarding(family);
+  for (const std::uint32_t index : links) {
     const auto link = rtnl::find_link(socket, index);
-    if (!link || !*link) continue;
-    const std::string setting = "net/ipv4/conf/" + (*link)->name + "/forwarding";
-    if (is_disabled(setting)) {
-      return VipObstacle{"IP forwarding is disabled on " + (*link)->name,
-                         "run: sysctl -w " + setting + "=1"};
-    }
+    if (!setting && link && *link) setting = disabled_forwarding(family, (*link)->name);
   }
-  return std::nullopt;
+  if (!setting) return std::nullopt;
+  return VipObstacle{"IP forwarding is disabled", "run: sysctl -w " + *setting + "=1"};
 }
 
 /// Without a record, BIRD does not run, announces no VIPs, or has an earlier release's file.
@@ -73,9 +62,8 @@ std::optional<VipObstacle> find_vip_obstacle(const Prefix& vip_range,
                                              const std::vector<IpAddress>& node_addresses) {
   auto socket = netlink::Socket::open(NETLINK_ROUTE);
   if (!socket) return std::nullopt;
-  if (vip_range.address.is_v4()) {
-    if (auto obstacle = check_interfaces(*socket, clients, node_addresses)) return obstacle;
-  }
+  const auto links = receiving_links(*socket, clients, node_addresses);
+  if (auto found = check_receiving_links(*socket, vip_range.address.family(), links)) return found;
   return check_bird_range(*socket, vip_range);
 }
 

@@ -15,7 +15,7 @@ struct VipObstacle {
 };
 
 /// Checks forwarding on the interfaces that receive the packets of `clients` and of other nodes,
-/// and compares BIRD's VIP range with `vip_range`. The global forwarding setting is not reported.
+/// and compares BIRD's VIP range with `vip_range`.
 /// Can wait for the kernel's routing lock, so do not call it on the control thread.
 std::optional<VipObstacle> find_vip_obstacle(const Prefix& vip_range,
                                              const std::vector<Prefix>& clients,

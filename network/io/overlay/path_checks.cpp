@@ -8,7 +8,7 @@
 #include <linux/rtnetlink.h>
 
 #include "base/io/rtnetlink.hpp"
-#include "base/io/state_file.hpp"
+#include "base/io/sysctl.hpp"
 #include "base/text.hpp"
 #include "network/io/overlay/removal.hpp"
 #include "network/io/overlay/tunnel.hpp"
@@ -16,22 +16,10 @@
 namespace muster::network {
 namespace {
 
-/// A setting that cannot be read is not reported.
-bool sysctl_equals(const std::string& path, int expected) {
-  const auto text = read_text("/proc/sys/" + path);
-  return text && parse_number<int>(trim(*text)) == expected;
-}
-
-bool is_sysctl_off(const std::string& path) {
-  return sysctl_equals(path, 0);
-}
-
 /// The kernel uses the larger of an interface's value and that of `all`. Loose mode is 2.
 bool has_strict_rp_filter(const std::string& interface) {
-  const std::string own = "net/ipv4/conf/" + interface + "/rp_filter";
-  const std::string all = "net/ipv4/conf/all/rp_filter";
-  return !sysctl_equals(own, 2) && !sysctl_equals(all, 2) &&
-         (sysctl_equals(own, 1) || sysctl_equals(all, 1));
+  return std::max(read_sysctl("/proc/sys/net/ipv4/conf/" + interface + "/rp_filter"),
+                  read_sysctl("/proc/sys/net/ipv4/conf/all/rp_filter")) == 1U;
 }
 
 /// Returns true if the family has routing rules besides the kernel's default rules.
@@ -89,10 +77,9 @@ std::vector<PathProblem> check_forwarding(const NodeFile& node, const IpAddress&
   // IPv4 forwarding is a setting of the receiving interface. New interfaces inherit `default`.
   std::vector<std::string> interfaces{"default", kTunnelDevice, interface_with_address(self)};
   for (const LocalContainer& container : containers) interfaces.push_back(container.interface);
-  std::erase_if(interfaces, [](const std::string& name) {
-    return !is_sysctl_off("net/ipv4/conf/" + name + "/forwarding");
-  });
-  if (!interfaces.empty() && is_sysctl_off("net/ipv4/ip_forward")) {
+  std::erase_if(interfaces,
+                [](const std::string& name) { return !disabled_forwarding(Family::v4, name); });
+  if (!interfaces.empty() && disabled_forwarding(Family::v4)) {
     problems.push_back(
         {"IP forwarding is disabled (net.ipv4.ip_forward = 0), so containers on "
          "this node are unreachable",
@@ -104,13 +91,13 @@ std::vector<PathProblem> check_forwarding(const NodeFile& node, const IpAddress&
   }
   const bool dual_stack = std::ranges::any_of(
       node.networks, [](const NodeNetwork& network) { return network.cluster6.has_value(); });
-  if (dual_stack && sysctl_equals("net/ipv6/conf/default/disable_ipv6", 1)) {
+  if (dual_stack && is_sysctl_on("/proc/sys/net/ipv6/conf/default/disable_ipv6")) {
     problems.push_back(
         {"IPv6 is disabled (net.ipv6.conf.default.disable_ipv6 = 1), so containers cannot join a "
          "network with subnet6",
          "remove subnet6, or run: sysctl -w net.ipv6.conf.all.disable_ipv6=0"});
   }
-  if (dual_stack && is_sysctl_off("net/ipv6/conf/all/forwarding")) {
+  if (dual_stack && disabled_forwarding(Family::v6)) {
     problems.push_back(
         {"IPv6 forwarding is disabled (net.ipv6.conf.all.forwarding = 0), so "
          "containers on this node are unreachable over IPv6",
@@ -129,9 +116,9 @@ std::vector<PathProblem> check_direct_routing(const NodeFile& node,
          "direct",
          "run: sysctl -w net.ipv4.conf.all.rp_filter=2"});
   }
-  if (is_sysctl_off("net/ipv4/conf/" + uplink + "/forwarding")) {
-    problems.push_back({"IP forwarding is disabled on " + uplink,
-                        "run: sysctl -w net/ipv4/conf/" + uplink + "/forwarding=1"});
+  if (const auto setting = disabled_forwarding(Family::v4, uplink)) {
+    problems.push_back(
+        {"IP forwarding is disabled on " + uplink, "run: sysctl -w " + *setting + "=1"});
   }
   if (check) {
     check->direct = true;
