@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/resolv_conf.hpp"
 #include "base/text.hpp"
 #include "dns/core/resolv_conf.hpp"
 
@@ -81,7 +82,7 @@ std::string with_block(std::string_view text, std::string_view server) {
 std::string without_rotation(std::string_view text) {
   std::string out;
   for (const std::string_view line : whole_lines(text)) {
-    if (!dns::has_resolver_option(line, "rotate")) {
+    if (!ResolvConf::parse(line).has_option("rotate")) {
       out += line;
       continue;
     }

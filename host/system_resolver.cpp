@@ -5,9 +5,9 @@
 
 #include "base/io/process.hpp"
 #include "base/io/random.hpp"
+#include "base/resolv_conf.hpp"
 #include "base/text.hpp"
 #include "dns/core/loop_probe.hpp"
-#include "dns/core/resolv_conf.hpp"
 #include "host/resolved_config.hpp"
 #include "host/resolver_text.hpp"
 #include "host/system_files.hpp"
@@ -173,7 +173,7 @@ std::string probe_failure_cause(const HostFiles& files, const dns::ServerOptions
     return "systemd-resolved does not query muster; run `muster resolv install` again, and check "
            "`resolvectl status` and `journalctl -u muster-resolved`";
   }
-  if (dns::has_resolver_option(files.read(kResolvConf), "rotate")) {
+  if (ResolvConf::parse(files.read(kResolvConf)).has_option("rotate")) {
     return "/etc/resolv.conf has `options rotate`; remove it from the file or its manager";
   }
   return "muster's responses do not reach programs; check the firewall, /etc/nsswitch.conf, and "

@@ -1,85 +1,22 @@
 #include "dns/core/resolv_conf.hpp"
 
 #include <algorithm>
-#include <cstdint>
-#include <optional>
 
-#include "base/text.hpp"
+#include "base/resolv_conf.hpp"
 
 namespace muster::dns {
-namespace {
-
-constexpr std::size_t kMaxServers = 16;
-
-std::optional<std::uint32_t> parse_c_number(std::string_view text) {
-  if (text.starts_with("0x") || text.starts_with("0X")) {
-    return parse_number<std::uint32_t>(text.substr(2), 16);
-  }
-  return parse_number<std::uint32_t>(text, text.starts_with('0') ? 8 : 10);
-}
-
-/// Parses the forms of inet_aton(3), such as 192.168.001.001. The last number fills the remaining
-/// bytes.
-std::optional<IpAddress> parse_legacy_ipv4(std::string_view text) {
-  IpAddress::V4 bytes{};
-  for (std::size_t first = 0; first < bytes.size(); ++first) {
-    const std::size_t dot = text.find('.');
-    const bool is_last = dot == std::string_view::npos;
-    auto number = parse_c_number(text.substr(0, dot));
-    if (!number) return std::nullopt;
-    for (std::size_t i = is_last ? bytes.size() : first + 1; i > first; --i, *number >>= 8) {
-      bytes[i - 1] = static_cast<std::uint8_t>(*number);
-    }
-    if (*number != 0) return std::nullopt;
-    if (is_last) return IpAddress{bytes};
-    text.remove_prefix(dot + 1);
-  }
-  return std::nullopt;
-}
-
-/// Parses an address without a port, optionally with its interface: `fe80::1%eth0`.
-std::optional<Upstream> parse_server(std::string_view word) {
-  if (const auto legacy = parse_legacy_ipv4(word)) return Upstream::parse(legacy->to_string());
-  if (!IpAddress::parse(word.substr(0, word.find('%')))) return std::nullopt;
-  return Upstream::parse(word);
-}
-
-/// Returns the words of a line as glibc reads them: the keyword must start the line, and a carriage
-/// return or a comment character belongs to its word.
-std::vector<std::string_view> strict_words(std::string_view line) {
-  if (line.starts_with(' ') || line.starts_with('\t')) return {};
-  return split(line, " \t");
-}
-
-std::vector<std::string_view> tolerant_words(std::string_view line) {
-  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-  if (line.starts_with(kByteOrderMark)) line.remove_prefix(kByteOrderMark.size());
-  return split(line.substr(0, line.find_first_of("#;")));
-}
-
-}  // namespace
-
-bool has_resolver_option(std::string_view text, std::string_view option) {
-  const auto is_option = [option](std::string_view word) { return word.starts_with(option); };
-  return std::ranges::any_of(split(text, "\n"), [&](std::string_view line) {
-    const auto words = strict_words(line);
-    return !words.empty() && words.front() == "options" && std::ranges::any_of(words, is_option);
-  });
-}
 
 std::vector<Upstream> parse_resolv_conf(std::string_view text, const std::vector<Endpoint>& own) {
-  const std::vector<std::string_view> lines = split(text, "\n");
-  const bool tcp_only = has_resolver_option(text, "use-vc");
+  constexpr std::size_t kMaxServers = 16;
+  const ResolvConf settings = ResolvConf::parse(text);
+  const bool tcp_only = settings.has_option("use-vc");
   std::vector<Upstream> out;
-  for (const auto words_of : {strict_words, tolerant_words}) {
-    for (const std::string_view line : lines) {
-      const auto words = words_of(line);
-      if (words.size() < 2 || words[0] != "nameserver" || out.size() == kMaxServers) continue;
-      auto server = parse_server(words[1]);
-      if (!server || std::ranges::find(own, server->endpoint) != own.end()) continue;
-      server->tcp_only = tcp_only;
-      if (std::ranges::find(out, *server) == out.end()) out.push_back(*server);
-    }
+  for (const std::string& address : settings.servers) {
+    auto server = Upstream::parse(address);
+    if (!server || std::ranges::find(own, server->endpoint) != own.end()) continue;
+    server->tcp_only = tcp_only;
+    if (out.size() < kMaxServers && std::ranges::find(out, *server) == out.end())
+      out.push_back(*server);
   }
   return out;
 }

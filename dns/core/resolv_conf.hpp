@@ -13,7 +13,4 @@ namespace muster::dns {
 /// ignores, such as indented ones, come last.
 std::vector<Upstream> parse_resolv_conf(std::string_view text, const std::vector<Endpoint>& own);
 
-/// Returns true if glibc enables the option. It compares only the start of each word.
-bool has_resolver_option(std::string_view text, std::string_view option);
-
 }  // namespace muster::dns

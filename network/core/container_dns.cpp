@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/resolv_conf.hpp"
+
 namespace muster::network {
 namespace {
 
@@ -13,29 +15,18 @@ bool is_resolver_word(std::string_view word) {
          std::ranges::all_of(word, [](char c) { return c > ' ' && c < '\x7f'; });
 }
 
-/// Splits a line at white space, up to the start of a comment.
-std::vector<std::string_view> split_words(std::string_view line) {
-  constexpr std::string_view kBlank = " \t\r";
-  line = line.substr(0, line.find_first_of("#;"));
-  std::vector<std::string_view> words;
-  for (std::size_t start = line.find_first_not_of(kBlank); start != std::string_view::npos;) {
-    const std::size_t end = line.find_first_of(kBlank, start);
-    words.push_back(line.substr(start, end - start));
-    start = line.find_first_not_of(kBlank, end);
-  }
+/// Omits a trailing comment, and the `.` that systemd-resolved writes for an empty search list.
+std::vector<std::string> usable_words(std::vector<std::string> words) {
+  const auto is_comment = [](const std::string& word) { return word.find_first_of("#;") == 0; };
+  words.erase(std::ranges::find_if(words, is_comment), words.end());
+  std::erase_if(words, [](const auto& word) { return !is_resolver_word(word) || word == "."; });
+  words.resize(std::min(words.size(), kMaxResolverWords));
   return words;
-}
-
-void append_words(const std::vector<std::string_view>& line, std::vector<std::string>& out) {
-  for (std::size_t i = 1; i < line.size() && out.size() < kMaxResolverWords; ++i) {
-    // systemd-resolved writes `search .` for an empty list.
-    if (is_resolver_word(line[i]) && line[i] != ".") out.emplace_back(line[i]);
-  }
 }
 
 /// Adapts the node's options so that the first server is preferred and its failure is brief.
 std::vector<std::string> failover_options(std::vector<std::string> options) {
-  std::erase(options, "rotate");
+  std::erase_if(options, [](const std::string& option) { return option.starts_with("rotate"); });
   for (const std::string_view fallback : {"timeout:1", "attempts:3"}) {
     const std::string_view key = fallback.substr(0, fallback.find(':') + 1);
     const auto has_key = [key](const std::string& option) { return option.starts_with(key); };
@@ -71,21 +62,12 @@ std::vector<std::string> decode_resolver_words(JsonFields& fields, std::string_v
 }
 
 DnsSettings parse_resolver_file(std::string_view text) {
-  DnsSettings out;
-  while (!text.empty()) {
-    const std::size_t end = std::min(text.find('\n'), text.size());
-    const std::vector<std::string_view> line = split_words(text.substr(0, end));
-    text.remove_prefix(std::min(end + 1, text.size()));
-    if (line.size() < 2) continue;
-    if (line[0] == "nameserver") {
-      const auto server = IpAddress::parse(line[1]);
-      if (server && out.servers.size() < kMaxResolverWords) out.servers.push_back(*server);
-    } else if (line[0] == "search" || line[0] == "domain") {
-      out.search.clear();
-      append_words(line, out.search);
-    } else if (line[0] == "options") {
-      append_words(line, out.options);
-    }
+  const ResolvConf file = ResolvConf::parse(text);
+  DnsSettings out{.search = usable_words(file.search), .options = usable_words(file.options)};
+  for (const std::string& address : file.servers) {
+    const auto server = IpAddress::parse(address);
+    if (!server || out.servers.size() == kMaxResolverWords) continue;
+    if (std::ranges::count(out.servers, *server) == 0) out.servers.push_back(*server);
   }
   return out;
 }

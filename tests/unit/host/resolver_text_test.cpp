@@ -8,6 +8,7 @@
 
 #include <doctest/doctest.h>
 
+#include "base/resolv_conf.hpp"
 #include "dns/core/resolv_conf.hpp"
 #include "tests/support/seeds.hpp"
 
@@ -44,7 +45,7 @@ TEST_CASE("resolver text: removing muster's block restores any resolv.conf byte 
     std::erase(servers, "127.0.0.1");
     servers.insert(servers.begin(), "127.0.0.1");
     CHECK(name_server_addresses(installed) == servers);
-    CHECK_FALSE(dns::has_resolver_option(installed, "rotate"));
+    CHECK_FALSE(ResolvConf::parse(installed).has_option("rotate"));
     CHECK(without_block(installed) == text);
   });
 }

@@ -31,6 +31,14 @@ TEST_CASE("container dns: resolv.conf is parsed as the C library parses it") {
   CHECK(parse_resolver_file("search .\n") == DnsSettings{});
 }
 
+TEST_CASE("container dns: no spelling of the option rotate reaches a container") {
+  for (const char* text : {"options rotate,ndots:2", "options rotate\r\n", "options # rotate"}) {
+    CAPTURE(text);
+    CHECK(container_dns(overlay(), {}, parse_resolver_file(text)).options ==
+          Words{"timeout:1", "attempts:3"});
+  }
+}
+
 TEST_CASE("container dns: each setting comes from the most specific source") {
   const DnsSettings host = parse_resolver_file(
       "nameserver fd00::2\nnameserver 10.0.0.2\nsearch corp.test\noptions rotate timeout:2");

@@ -1,0 +1,22 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace muster {
+
+/// The settings of a resolv.conf(5).
+struct ResolvConf {
+  /// Addresses, each optionally with its interface: `fe80::1%eth0`. They can repeat. The servers of
+  /// lines that glibc ignores, such as indented ones, come last.
+  std::vector<std::string> servers;
+  std::vector<std::string> search;   // of the last `search` or `domain` line
+  std::vector<std::string> options;  // with the words of a trailing comment, which glibc also reads
+
+  static ResolvConf parse(std::string_view text);
+  /// Returns true if glibc enables the option. It compares only the start of each word.
+  bool has_option(std::string_view option) const;
+};
+
+}  // namespace muster
