@@ -44,34 +44,25 @@ IpAddress first_container(const DockerBridge& bridge) {
   return network::v4_from_number(network::v4_to_number(bridge.gateway) + 1);
 }
 
-std::string accept_dns_command(const firewall::ChainName& chain, const std::string& server) {
-  // iptables cannot list a table that has rules from nft.
-  if (chain.family == "ip" && chain.table == "filter" && chain.chain == "INPUT") {
-    return "for p in udp tcp; do iptables -I INPUT -d " + server +
-           " -p $p --dport 53 -j ACCEPT; done";
-  }
-  return "nft insert rule " + chain.to_string() + " ip daddr " + server + " th dport 53 accept";
-}
-
-void advise_on_dns(firewall::Ruleset& rules, const DockerBridges& bridges, const IpAddress& server,
-                   DockerProblems& advice) {
+DockerProblems advise_on_dns(const DockerBridges& bridges, const IpAddress& server) {
+  constexpr std::uint16_t kPort = 53;
+  const std::string address = server.to_string();
+  const std::string nft = "ip daddr " + address + " th dport 53";
+  std::vector<network::RequiredFlow> flows;
   for (const DockerBridge& bridge : bridges) {
     if (!bridge.has_containers && is_user_defined_bridge(bridge.name)) continue;
-    constexpr std::uint16_t kPort = 53;
-    const auto chains = rules.blocking_chains(
-        {first_container(bridge), server, bridge.name, {}, Protocol::udp, kPort}, NF_INET_LOCAL_IN);
-    if (chains.empty()) continue;
-    advice.push_back({"firewall chain " + chains.front().to_string() +
-                          " drops the DNS queries of Docker containers on " + bridge.name,
-                      "run: " + accept_dns_command(chains.front(), server.to_string())});
-    return;
+    flows.push_back({"the DNS queries of Docker containers",
+                     {first_container(bridge), server, bridge.name, {}, Protocol::udp, kPort},
+                     {{"-d " + address + " -p udp --dport 53", nft},
+                      {"-d " + address + " -p tcp --dport 53", nft}}});
   }
+  return network::check_firewall(flows);
 }
 
 /// Without masquerading, other nodes have no route for their responses to a container.
 void advise_on_masquerading(firewall::Ruleset& rules, const DockerBridges& bridges,
                             const std::vector<Prefix>& masqueraded, DockerProblems& advice) {
-  const IpAddress remote = *IpAddress::parse("198.51.100.1");  // any address on the default route
+  const IpAddress remote = rtnl::remote_address(Family::v4);
   const auto uplink = firewall::find_egress(remote);
   std::vector<std::string> affected;
   for (const DockerBridge& bridge : bridges) {
@@ -222,7 +213,7 @@ std::vector<network::PathProblem> predict_docker_problems(const DockerExpectatio
   auto rules = firewall::Ruleset::read();
   if (!bridges || !rules) return advice;
   if (expected.dns_address && expected.dns_address->is_v4()) {
-    advise_on_dns(*rules, *bridges, *expected.dns_address, advice);
+    advice = advise_on_dns(*bridges, *expected.dns_address);
   }
   if (expected.has_vips) advise_on_masquerading(*rules, *bridges, expected.masqueraded, advice);
   return advice;

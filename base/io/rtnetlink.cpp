@@ -105,6 +105,10 @@ std::optional<IpAddress> parse_address(netlink::Bytes bytes) {
   return std::nullopt;
 }
 
+IpAddress remote_address(Family family) {
+  return *IpAddress::parse(family == Family::v4 ? "192.0.2.1" : "2001:db8::1");
+}
+
 Prefix default_prefix(Family family) {
   return {family == Family::v4 ? IpAddress{IpAddress::V4{}} : IpAddress{IpAddress::V6{}}, 0};
 }

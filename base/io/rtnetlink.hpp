@@ -27,6 +27,8 @@ std::uint8_t address_family(Family family) noexcept;
 /// Accepts 4 or 16 bytes.
 std::optional<IpAddress> parse_address(netlink::Bytes bytes);
 Prefix default_prefix(Family family);
+/// Returns a documentation address (RFC 5737, RFC 3849), which only the default route covers.
+IpAddress remote_address(Family family);
 
 struct Route {
   Prefix destination;

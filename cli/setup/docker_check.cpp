@@ -155,18 +155,13 @@ std::vector<PreflightResult> check_docker(const config::Config& config) {
   if (config.dns.enabled) check_container_dns(config, *engine, *settings, found);
   const bool has_proxy = engine->userland_proxy != false && settings->userland_proxy != false;
   if (config.lb.enabled) check_container_vips(config, has_proxy, found);
-  for (const auto& problem : query_agent_problems(config, {}).value_or(host::AgentCniProblems{})) {
-    found.push_back({Severity::advice, problem.description, problem.remedy});
-  }
+  add_findings(Severity::advice,
+               query_agent_problems(config, {}).value_or(host::AgentCniProblems{}), found);
   const host::DockerExpectations expected{.dns_address = config.docker.dns_address,
                                           .has_vips = config.lb.enabled,
                                           .masqueraded = config.lb.outside};
-  for (const auto& problem : host::find_docker_problems(expected)) {
-    found.push_back({Severity::missing, printable(problem.description), printable(problem.remedy)});
-  }
-  for (const auto& problem : host::predict_docker_problems(expected)) {
-    found.push_back({Severity::advice, printable(problem.description), printable(problem.remedy)});
-  }
+  add_findings(Severity::missing, host::find_docker_problems(expected), found);
+  add_findings(Severity::advice, host::predict_docker_problems(expected), found);
   for (PreflightResult& finding : check_docker_networks(config))
     found.push_back(std::move(finding));
   return found;

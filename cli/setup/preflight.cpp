@@ -225,6 +225,7 @@ int preflight(const std::string& config_file, bool json,
   out.section("system");
   for (const PreflightResult& finding : host::check_system()) out.show(finding);
   const std::string taken = check_drivers(given, out);
+  if (given.lb.enabled) show_section("firewall", advise_on_vip_firewall(given, taken), out);
   const std::vector<std::string>& folders = given.lb.namespace_folders;
   std::error_code ignored;
   if (std::ranges::any_of(folders,

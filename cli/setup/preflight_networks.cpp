@@ -9,6 +9,7 @@
 #include "base/io/kernel_features.hpp"
 #include "base/io/netlink.hpp"
 #include "base/io/process.hpp"
+#include "base/io/rtnetlink.hpp"
 #include "cli/ask.hpp"
 #include "cli/setup/preflight.hpp"
 #include "cli/table.hpp"
@@ -65,10 +66,7 @@ network::NodeFile expected_node_file(const Config& config) {
 
 void add_missing(const std::vector<network::PathProblem>& problems,
                  std::vector<PreflightResult>& found) {
-  for (const network::PathProblem& problem : problems) {
-    found.push_back({PreflightResult::Level::missing, cli::printable(problem.description),
-                     cli::printable(problem.remedy)});
-  }
+  add_findings(PreflightResult::Level::missing, problems, found);
 }
 
 void check_kernel_features(const Config& config, std::vector<PreflightResult>& found) {
@@ -113,15 +111,8 @@ void check_packet_path(const Config& config, std::vector<PreflightResult>& found
         found);
   }
   if (!checks_firewall) return;
-  const auto firewall =
-      network::check_firewall(node, {.self = self,
-                                     .agent_port = config.node.agent_port(),
-                                     .suggest_forward_accept = config.lb.enabled});
-  if (!firewall) return;
-  for (const network::PathProblem& one : *firewall) {
-    found.push_back({PreflightResult::Level::advice, cli::printable(one.description),
-                     cli::printable(one.remedy)});
-  }
+  const network::FirewallCheck check{self, config.node.agent_port(), config.lb.enabled};
+  add_findings(PreflightResult::Level::advice, network::check_firewall(node, check), found);
 }
 
 void check_cni_setup(const Config& config, std::vector<PreflightResult>& found) {
@@ -213,6 +204,42 @@ void check_routes(const Config& config, std::vector<PreflightResult>& found) {
 }
 
 }  // namespace
+
+void add_findings(PreflightResult::Level level, const std::vector<network::PathProblem>& problems,
+                  std::vector<PreflightResult>& found) {
+  for (const network::PathProblem& problem : problems) {
+    found.push_back({level, printable(problem.description), printable(problem.remedy)});
+  }
+}
+
+std::vector<PreflightResult> advise_on_vip_firewall(const Config& config,
+                                                    const std::string& driver) {
+  constexpr Port kAnyPort = *Port::from(31'000);
+  const std::string description = "VIP connections from containers outside Docker's bridges";
+  std::vector<PreflightResult> advice;
+  for (const std::string& range : {config.lb.vip_range_v4, config.lb.vip_range_v6}) {
+    const Endpoint vip{Prefix::parse(range)->last(), kAnyPort};
+    const IpAddress other = rtnl::remote_address(vip.address.family());
+    const std::string match = (vip.address.is_v4() ? "ip daddr " : "ip6 daddr ") + range;
+    firewall::Packet packet{other, vip.address, "cni0", {}, Protocol::tcp, kAnyPort.number()};
+    if (driver == "ipvs") {  // it takes the packet in the input hook
+      add_findings(PreflightResult::Level::advice,
+                   network::check_firewall({{description, packet, {{"-d " + range, match}}}}),
+                   advice);
+    }
+    if (config.lb.forward_accept) continue;
+    packet = {.source = other,
+              .destination = other,
+              .in = "cni0",
+              .out = "eth0",
+              .port = kAnyPort.number(),
+              .before_dnat = vip};
+    const network::AcceptRule rule{"-m conntrack --ctorigdst " + range, "ct original " + match};
+    add_findings(PreflightResult::Level::advice,
+                 network::check_firewall({{description, packet, {rule}}}, true), advice);
+  }
+  return advice;
+}
 
 network::NodeFile saved_node_file(const Config& config) {
   const auto directory = network::StateDirectory::open(

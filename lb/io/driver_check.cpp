@@ -7,10 +7,8 @@
 #include "base/io/netlink.hpp"
 #include "base/io/sysctl.hpp"
 #include "lb/io/driver_choice.hpp"
-#include "lb/io/firewall/chains.hpp"
 #include "lb/io/ipvs/messages.hpp"
 #include "lb/io/kernel/routes.hpp"
-#include "lb/io/nft/rules.hpp"
 
 namespace muster::lb {
 namespace {
@@ -79,83 +77,21 @@ void check_bridges(std::vector<PreflightResult>& findings) {
                       "modprobe br_netfilter; sysctl -w net.bridge.bridge-nf-call-iptables=1"});
 }
 
-std::string range_of(const DriverConfig& config, forward::Kind kind) {
-  const auto& range = kind == forward::Kind::ip6 ? config.range_v6 : config.range_v4;
-  return range ? range->to_string() : "RANGE";
-}
-
-/// The rule that somebody would write who does not want muster to.
-std::string rule_by_hand(const DriverConfig& config, const forward::Table& table,
-                         const std::string& chain) {
-  const std::string range = range_of(config, table.kind);
-  if (chain == "FORWARD" && table.kind != forward::Kind::inet) {
-    return std::string{table.kind == forward::Kind::ip ? "iptables" : "ip6tables"} +
-           " -I FORWARD -m conntrack --ctorigdst " + range + " -j ACCEPT";
-  }
-  return "nft insert rule " + std::string{forward::to_string(table.kind)} + " " + table.name + " " +
-         chain + " ct original " + (table.kind == forward::Kind::ip6 ? "ip6" : "ip") + " daddr " +
-         range + " accept";
-}
-
-/// `ip filter FORWARD`, as Docker sets it up: what no rule accepts is dropped.
-void check_forward_chains(netlink::Socket& socket, const DriverConfig& config,
-                          const std::string& driver, std::vector<PreflightResult>& findings) {
-  const auto tables = firewall::read(socket, config.table);
-  if (!tables) return;
-  const forward::Acceptance nothing{.all = {}, .beyond = 0, .translated = driver != "ipvs"};
-  for (const auto& [index, name] : forward::plan(*tables, nothing, config.table).dropping) {
-    const forward::Table& table = (*tables)[index];
-    const std::string where =
-        std::string{forward::to_string(table.kind)} + " " + table.name + " " + name;
-    if (!table.chains.at(name).ours.empty()) {
-      findings.push_back(
-          {Level::good, "firewall chain " + where +
-                            " drops packets by default, but muster's rules accept VIP traffic"});
-      continue;
-    }
-    findings.push_back({Level::advice,
-                        "firewall chain " + where +
-                            " drops forwarded packets by default, so containers that have their "
-                            "own IP address cannot reach VIPs",
-                        "set lb.forward_accept = true, or add a rule manually: " +
-                            rule_by_hand(config, table, name)});
-  }
-}
-
 /// They are no tables of nf_tables, and out of our reach. Only root may see whether there are any.
 void check_legacy(const DriverConfig& config, std::vector<PreflightResult>& findings) {
-  for (const auto& [path, program, kind] :
-       {std::tuple{"/proc/net/ip_tables_names", "iptables-legacy", forward::Kind::ip},
-        std::tuple{"/proc/net/ip6_tables_names", "ip6tables-legacy", forward::Kind::ip6}}) {
+  for (const auto& [path, program, range] :
+       {std::tuple{"/proc/net/ip_tables_names", "iptables-legacy", config.range_v4},
+        std::tuple{"/proc/net/ip6_tables_names", "ip6tables-legacy", config.range_v6}}) {
     std::ifstream names{path};
     for (std::string name; names >> name;) {
-      if (name != "filter") continue;
+      if (name != "filter" || !range) continue;
       const std::string command{program};
-      findings.push_back({Level::advice,
-                          command + " has rules that muster cannot read or change: if `" + command +
-                              " -S FORWARD` shows DROP or REJECT, containers that have their own "
-                              "IP address cannot reach VIPs",
-                          command + " -I FORWARD -m conntrack --ctorigdst " +
-                              range_of(config, kind) + " -j ACCEPT"});
-    }
-  }
-}
-
-/// Driver ipvs takes forwarded packets in where the node takes its own.
-void check_input_chains(netlink::Socket& socket, const DriverConfig& config,
-                        std::vector<PreflightResult>& findings) {
-  const auto tables = firewall::read(socket, config.table);
-  if (!tables) return;
-  for (const forward::Table& table : *tables) {
-    for (const auto& [name, chain] : table.chains) {
-      if (!chain.on_input || !chain.policy_drops) continue;
       findings.push_back(
           {Level::advice,
-           "firewall chain " + table.name + " " + name +
-               " drops packets by default: driver ipvs, unlike driver nft, requires this chain to "
-               "accept traffic from containers to VIPs",
-           "add a rule that accepts the VIP range, for example: iptables -I INPUT -d " +
-               range_of(config, forward::Kind::ip) + " -j ACCEPT"});
+           command + " has rules that muster cannot read or change: if `" + command +
+               " -S FORWARD` shows DROP or REJECT, containers that have their own "
+               "IP address cannot reach VIPs",
+           command + " -I FORWARD -m conntrack --ctorigdst " + range->to_string() + " -j ACCEPT"});
     }
   }
 }
@@ -184,16 +120,6 @@ void check_conntrack(std::vector<PreflightResult>& findings) {
                       "muster cannot detect unresponsive backends, or move UDP flows away from "
                       "removed ones",
                       missing_features_error(missing).message()});
-}
-
-void check_firewalls(const DriverConfig& config, const Capabilities& opened,
-                     std::vector<PreflightResult>& findings) {
-  if (opened.guard == "iptables") return check_guarded(opened, findings);
-  auto socket = netlink::Socket::open(NETLINK_NETFILTER);
-  if (!socket) return;
-  check_forward_chains(*socket, config, opened.driver, findings);
-  if (opened.driver == "ipvs") check_input_chains(*socket, config, findings);
-  check_legacy(config, findings);
 }
 
 }  // namespace
@@ -247,7 +173,11 @@ std::vector<PreflightResult> check_driver(std::string_view name, const DriverCon
   check_conntrack(findings);
   check_forwarding(config, findings);
   check_bridges(findings);
-  check_firewalls(config, *opened, findings);
+  if (opened->guard == "iptables") {
+    check_guarded(*opened, findings);
+  } else {
+    check_legacy(config, findings);
+  }
   return findings;
 }
 

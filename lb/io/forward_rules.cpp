@@ -97,12 +97,6 @@ void ForwardRules::on_reconciled(const Result<ForwardOutcome>& outcome) {
                  join(outcome->standing));
   }
   dropping_ = outcome->dropping;
-  if (!dropping_.empty()) {
-    shared.log.warn("lb: the firewall drops forwarded packets by default (" + join(dropping_) +
-                    "), so containers that have their own IP address cannot reach VIPs unless a "
-                    "rule accepts traffic from their bridge; set lb.forward_accept = true to let "
-                    "muster manage an accept rule (see docs/reference/data-plane.md)");
-  }
   shared.metrics.accepting.Set(static_cast<double>(outcome->standing.size()));
   shared.metrics.dropping.Set(static_cast<double>(dropping_.size()));
   // A VIP outside the range may have changed during the run.

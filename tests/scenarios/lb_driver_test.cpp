@@ -483,7 +483,6 @@ TEST_CASE("the preflight names what is missing and what would mend it, and leave
     CHECK((findings.at(0).level != PreflightResult::Level::missing) == can);
     if (!can) continue;
     CHECK(all.find("net.ipv4.ip_forward=1") != std::string::npos);
-    CHECK(all.find("filter FORWARD") != std::string::npos);
     if (name == "ipvs") CHECK(all.find("60 s") != std::string::npos);
   }
   CHECK(netns.shell("nft list ruleset; ip route show table all") == before);

@@ -14,11 +14,6 @@
 namespace muster::lb::routes {
 namespace {
 
-/// Documentation addresses (RFC 5737, RFC 3849), which only the default route covers. Looking up a
-/// VIP instead would return the source address of muster's own route.
-constexpr IpAddress::V4 kRemoteProbeV4{192, 0, 2, 1};
-constexpr IpAddress::V6 kRemoteProbeV6{0x20, 0x01, 0x0D, 0xB8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1};
-
 /// The interface on which DC/OS's load balancer configures its VIPs. These are not host addresses.
 constexpr std::string_view kDcosVipInterface = "minuteman";
 
@@ -81,8 +76,8 @@ Prefix subnet_of(const IpAddress& address, std::uint8_t length) {
 
 /// Returns the path of the default route, if it has a usable source address.
 std::optional<rtnl::Route> default_path(netlink::Socket& socket, Family family) {
-  const auto path = rtnl::route_to(
-      socket, family == Family::v4 ? IpAddress{kRemoteProbeV4} : IpAddress{kRemoteProbeV6});
+  // Looking up a VIP instead would return the source address of muster's own route.
+  const auto path = rtnl::route_to(socket, rtnl::remote_address(family));
   const bool usable = path && path->type == RTN_UNICAST && path->source &&
                       path->source->is_unicast() && !path->source->is_loopback() &&
                       !is_dcos_dns(*path->source);

@@ -12,8 +12,7 @@ namespace {
 
 std::set<std::uint32_t> receiving_links(netlink::Socket& socket, const std::vector<Prefix>& clients,
                                         const std::vector<IpAddress>& node_addresses) {
-  // The route to 0.0.0.0 is local. A documentation address (RFC 5737) selects the default route.
-  const IpAddress any_client{IpAddress::V4{203, 0, 113, 1}};
+  const IpAddress any_client = rtnl::remote_address(Family::v4);  // the route to 0.0.0.0 is local
   std::set<std::uint32_t> links;
   for (const Prefix& range : clients) {
     if (!range.address.is_v4()) continue;

@@ -123,7 +123,7 @@ std::vector<PathProblem> check_direct_routing(const NodeFile& node,
   if (check) {
     check->direct = true;
     const auto firewall = check_firewall(node, *check);
-    if (firewall) problems.insert(problems.end(), firewall->begin(), firewall->end());
+    problems.insert(problems.end(), firewall.begin(), firewall.end());
   }
   for (PathProblem& problem : problems) {
     problem.description = "network.direct has no effect: " + problem.description;

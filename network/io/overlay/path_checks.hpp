@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/endpoint.hpp"
+#include "base/io/firewall/rule.hpp"
 #include "base/io/netlink.hpp"
 #include "base/result.hpp"
 #include "network/core/node_file.hpp"
@@ -36,6 +37,23 @@ std::vector<PathProblem> check_policy_routing(netlink::Socket& socket, const Nod
                                               const TunnelPlan& plan,
                                               const std::vector<LocalContainer>& containers);
 
+/// The conditions of an accept rule, in both syntaxes.
+struct AcceptRule {
+  std::string iptables;
+  std::string nft;
+};
+
+struct RequiredFlow {
+  std::string description;
+  firewall::Packet packet;
+  std::vector<AcceptRule> rules;
+};
+
+/// Reports each firewall chain that drops any of the flows, with the rules to add. Reports nothing
+/// if the firewall is unreadable.
+std::vector<PathProblem> check_firewall(const std::vector<RequiredFlow>& flows,
+                                        bool suggest_forward_accept = false);
+
 struct FirewallCheck {
   IpAddress self;
   std::uint16_t agent_port = 0;         // of the local Mesos agent, which executors connect to
@@ -43,9 +61,8 @@ struct FirewallCheck {
   bool direct = false;                  // checks the traffic on direct routes instead
 };
 
-/// Reports each firewall chain that drops container traffic, with the rule to add. Errors: the
-/// ruleset cannot be read.
-Result<std::vector<PathProblem>> check_firewall(const NodeFile& node, const FirewallCheck& check);
+/// The same for the traffic of the overlay's containers.
+std::vector<PathProblem> check_firewall(const NodeFile& node, const FirewallCheck& check);
 
 /// Reports the settings and firewall chains that would drop traffic on direct routes through
 /// `node.direct_interface`. A probe cannot find these, because it ends at the node. Skips

@@ -17,18 +17,6 @@ namespace {
 
 constexpr std::uint16_t kDnsPort = 53;
 
-/// The conditions of an accept rule, in both syntaxes.
-struct AcceptRule {
-  std::string iptables;
-  std::string nft;
-};
-
-struct RequiredFlow {
-  std::string description;
-  firewall::Packet packet;
-  std::vector<AcceptRule> rules;
-};
-
 std::string nft_protocol(const IpAddress& address) {
   return address.is_v4() ? "ip" : "ip6";
 }
@@ -80,13 +68,6 @@ void add_network_flows(const NodeNetwork& network, const FirewallCheck& check,
                    input_rules});
 }
 
-std::vector<RequiredFlow> required_flows(const NodeFile& node, const FirewallCheck& check) {
-  std::vector<RequiredFlow> flows;
-  const std::string path = check.direct ? node.direct_interface : kTunnelDevice;
-  for (const NodeNetwork& network : node.networks) add_network_flows(network, check, path, flows);
-  return flows;
-}
-
 /// iptables refuses to list a table that contains rules it cannot express, so its chains get an
 /// iptables command.
 std::string insert_command(const firewall::ChainName& chain, const AcceptRule& rule) {
@@ -108,15 +89,23 @@ void append_once(std::vector<std::string>& list, std::string text) {
 
 }  // namespace
 
-Result<std::vector<PathProblem>> check_firewall(const NodeFile& node, const FirewallCheck& check) {
+std::vector<PathProblem> check_firewall(const NodeFile& node, const FirewallCheck& check) {
+  std::vector<RequiredFlow> flows;
+  const std::string path = check.direct ? node.direct_interface : kTunnelDevice;
+  for (const NodeNetwork& network : node.networks) add_network_flows(network, check, path, flows);
+  return check_firewall(flows, check.suggest_forward_accept);
+}
+
+std::vector<PathProblem> check_firewall(const std::vector<RequiredFlow>& flows,
+                                        bool suggest_forward_accept) {
   auto ruleset = firewall::Ruleset::read();
-  if (!ruleset) return ruleset.error();
+  if (!ruleset) return {};
   struct Dropped {
     std::vector<std::string> flows;
     std::vector<std::string> commands;
   };
   std::map<firewall::ChainName, Dropped> by_chain;
-  for (const RequiredFlow& flow : required_flows(node, check)) {
+  for (const RequiredFlow& flow : flows) {
     const std::uint32_t hook = flow.packet.out.empty() ? NF_INET_LOCAL_IN : NF_INET_FORWARD;
     for (const firewall::ChainName& chain : ruleset->blocking_chains(flow.packet, hook)) {
       Dropped& dropped = by_chain[chain];
@@ -131,7 +120,7 @@ Result<std::vector<PathProblem>> check_firewall(const NodeFile& node, const Fire
   for (const auto& [chain, dropped] : by_chain) {
     problems.push_back(
         {"firewall chain " + chain.to_string() + " drops " + join(dropped.flows, " and "),
-         std::string{check.suggest_forward_accept ? "set lb.forward_accept = true, or " : ""} +
+         std::string{suggest_forward_accept ? "set lb.forward_accept = true, or " : ""} +
              "run: " + join(dropped.commands, " && ")});
   }
   return problems;

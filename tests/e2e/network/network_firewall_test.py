@@ -77,6 +77,18 @@ def test_check_reports_blocking_chains_and_suggests_working_rules(node_without_d
         assert not re.search("drops (traffic|containers)", node.muster("check").stdout)
 
 
+@pytest.mark.parametrize("firewall, blocking_chains", [("none", set()), ("docker_and_ufw", {"ip filter FORWARD"}), ("nftables", {"inet host forward"}),
+                                                       ("docker_accepting_only_vips", set()), ("range_rejected", set())])
+def test_check_gives_advice_on_vip_connections_until_a_rule_accepts_them(node_without_daemon, firewall, blocking_chains):
+    node = node_without_daemon
+    node.sh("nft flush ruleset\n" + FIREWALLS[firewall][0])
+    advice = re.findall(r"firewall chain (\S+ \S+ \S+) drops VIP connections.*\n.*run: (.*)", node.muster("check").stdout)
+    assert {chain for chain, _ in advice} == blocking_chains
+    for _, command in advice:
+        node.sh(command)
+    assert "drops VIP connections" not in node.muster("check").stdout
+
+
 @pytest.mark.parametrize("firewall, list_input_chain", [("docker_and_ufw", "iptables -S INPUT"), ("nftables", "nft list chain inet host input")],
                          ids=["iptables", "nftables"])
 def test_forward_accept_opens_the_firewall_and_cleanup_restores_it(firewall, list_input_chain):
