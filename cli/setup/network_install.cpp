@@ -219,32 +219,6 @@ SetupResult network_install(const NetworkOptions& options) {
   return {kGood, kernel.changed || written.changed};
 }
 
-std::vector<std::string> missing_install_steps(const NetworkOptions& options) {
-  std::vector<std::string> missing;
-  const auto is_off = [&options](const char* name) {
-    return host::read_or_empty(options.root / "proc/sys" / name).starts_with('0');
-  };
-  if (is_off(kForward4) || (options.v6 && is_off(kForward6))) {
-    missing.emplace_back("IP forwarding is disabled, so containers on this node are unreachable");
-  }
-  const files::path directory = under_root(options.root, options.cni_directory);
-  std::error_code ignored;
-  if (!files::is_directory(directory, ignored)) {
-    missing.push_back("the CNI configuration directory " + options.cni_directory.string() +
-                      " does not exist (ignore this if the Mesos agent uses another directory)");
-    return missing;
-  }
-  const std::vector<CniFile> all = read_cni_files(options);
-  for (const std::string& name : options.names) {
-    const auto file = std::ranges::find(all, name, &CniFile::name);
-    if (file != all.end() && file->directory == node_file_directory(options)) continue;
-    missing.push_back("no current CNI configuration for network " + name + " in " +
-                      options.cni_directory.string() +
-                      " (ignore this if the Mesos agent uses another directory)");
-  }
-  return missing;
-}
-
 SetupResult network_remove(const NetworkOptions& options) {
   host::HostFiles plan = plan_removals(options, {});
   plan.remove(options.root / kSysctlFile);

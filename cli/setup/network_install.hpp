@@ -26,9 +26,6 @@ struct NetworkOptions {
 /// configured.
 SetupResult network_install(const NetworkOptions& options);
 
-/// Returns a message for each step of network_install() that is missing.
-std::vector<std::string> missing_install_steps(const NetworkOptions& options);
-
 /// Reverts network_install(). Running containers stay connected.
 SetupResult network_remove(const NetworkOptions& options);
 

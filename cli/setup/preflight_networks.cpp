@@ -119,11 +119,9 @@ void check_cni_setup(const Config& config, std::vector<PreflightResult>& found) 
   if (const auto problems = query_agent_problems(config, config.networks.all)) {
     return add_missing(*problems, found);
   }
-  // Without the agent's flags, only the default directory can be checked.
-  for (const std::string& gap : cli::missing_install_steps(network_options(config))) {
-    if (gap.find("forwarding") != std::string::npos) continue;  // see check_packet_path()
-    found.push_back({PreflightResult::Level::advice, gap, "muster network install"});
-  }
+  found.push_back({PreflightResult::Level::advice,
+                   "the CNI setup was not checked, because no local Mesos agent reports its flags",
+                   "if this node runs tasks, run `muster network install` and start the agent"});
 }
 
 /// Adds the problems that only the running daemon knows, such as unreachable nodes.

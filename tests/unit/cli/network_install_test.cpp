@@ -33,10 +33,8 @@ TEST_CASE(
   CHECK_FALSE(fs::exists(settings));
 
   options.names = {"dcos", "blue"};
-  // Forwarding is disabled, and two files are missing.
-  CHECK(missing_install_steps(options).size() == 3);
   CHECK(network_install(options).status == kGood);
-  CHECK(missing_install_steps(options).empty());
+  CHECK_FALSE(network_install(options).changed);
   CHECK(host::read_or_empty(root / "etc/muster/cni/dcos.json") ==
         "{\"name\": \"dcos\", \"type\": \"muster-cni\"}\n");
   CHECK(host::read_or_empty(forward) == "1\n");
@@ -44,7 +42,6 @@ TEST_CASE(
 
   options.names = {"dcos"};
   options.v6 = true;
-  CHECK(missing_install_steps(options).size() == 1);  // IPv6
   options.state = "/srv/muster";
   CHECK(network_install(options).status == kGood);
   CHECK_FALSE(fs::exists(root / "etc/muster/cni/blue.json"));
@@ -74,7 +71,6 @@ TEST_CASE("network install: files that an operator wrote or edited are preserved
   testing::write_file(directory / "87-dcos.conflist", list);
   testing::write_file(directory / "dcos.json", edited);
   NetworkOptions options{.names = {"dcos"}, .root = folder.path()};
-  CHECK(missing_install_steps(options).empty());
   CHECK(network_install(options).status == kGood);
   CHECK(host::read_or_empty(directory / "dcos.json") == edited);
 
