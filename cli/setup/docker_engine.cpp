@@ -5,18 +5,10 @@
 #include <system_error>
 
 #include "base/io/process.hpp"
-#include "base/io/state_file.hpp"
 #include "base/text.hpp"
+#include "host/system_files.hpp"
 
 namespace muster::cli {
-namespace {
-
-std::string process_file(const std::filesystem::path& path) {
-  auto text = read_text(path);
-  return text ? *std::move(text) : std::string{};
-}
-
-}  // namespace
 
 DockerEngine DockerEngine::from_arguments(const std::vector<std::string>& arguments) {
   DockerEngine engine;
@@ -42,11 +34,11 @@ std::optional<DockerEngine> DockerEngine::find() {
     const std::filesystem::path& process = entry->path();
     std::error_code ignored;
     if (!parse_number<int>(process.filename().string()) ||
-        process_file(process / "comm") != "dockerd\n" ||
+        host::read_or_empty(process / "comm") != "dockerd\n" ||
         std::filesystem::read_symlink(process / "ns/net", ignored) != own_namespace) {
       continue;
     }
-    const std::string line = process_file(process / "cmdline");
+    const std::string line = host::read_or_empty(process / "cmdline");
     const auto words = split(line, std::string_view{"\0", 1});
     return from_arguments({words.begin(), words.end()});
   }
