@@ -54,6 +54,42 @@ TEST_CASE("many short UDP flows do not stop a wildcard backend's responses to ot
   CHECK(metrics.receive() == "x");
 }
 
+TEST_CASE("the UDP hooks and the rules for outside VIPs come with the first VIP that needs them") {
+  MUSTER_NEEDS_NETNS();
+  if (on_ipvs()) return;
+  const Topology net;
+  const auto dns =
+      net.node.run([] { return std::make_unique<NameServer>(at("0.0.0.0:5353"), "dns"); });
+  Node node{net.node};
+  const auto count = [&net](const std::string& text) {
+    return std::stoi(net.node.shell("nft list table ip muster | grep -c '" + text + "' || true"));
+  };
+  const auto responds = [&net](const char* vip) {
+    return net.client.run([vip] { return ask_udp(at(vip)) == "dns"; });
+  };
+  node.add(task("tcp", {literal("11.9.0.1", 80)}, {"10.2.0.1:8080"}));
+  CHECK(count("chain own_") == 0);
+  CHECK(count("@outside_ports") == 0);
+
+  node.add(task("1", {literal("11.9.0.1", 53, Protocol::udp)}, {"10.2.0.254:5353"}));
+  CHECK(responds("11.9.0.1:53"));
+  CHECK(count("@outside_ports") == 0);
+  node.add(task("2", {literal("10.99.0.1", 53, Protocol::udp)}, {"10.2.0.254:5353"}));
+  node.add(task("3", {literal("10.99.0.1", 54, Protocol::udp)}, {"10.2.0.254:5353"}));
+  CHECK(responds("10.99.0.1:54"));
+  CHECK(count("chain own_") == 2);
+  CHECK(count("@outside_ports") == 4);
+
+  for (const char* damage :
+       {"nft flush chain ip muster prerouting",
+        "nft 'flush chain ip muster own_answers; delete chain ip muster own_answers'"}) {
+    CAPTURE(damage);
+    net.node.shell(damage);
+    CHECK(eventually([&] { return count("chain own_") == 2 && count("@outside_ports") == 4; }));
+    CHECK(responds("10.99.0.1:53"));
+  }
+}
+
 TEST_CASE("the response to a direct request keeps its source address after a request to a VIP") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("the task must listen on its own address");
@@ -84,8 +120,8 @@ struct SmallMapWriter : lb::nft::VipTableWriter {
   SmallMapWriter(netlink::Writer& out, netlink::Socket& socket, std::uint32_t capacity)
       : VipTableWriter{out, socket, "small", Family::v4} {
     table("test");
-    correct_udp_response_source(
-        0, [this] { match_protocol(Protocol::udp); }, capacity);
+    udp_response_chains([this] { match_protocol(Protocol::udp); }, capacity);
+    udp_response_hooks(0);
   }
 };
 

@@ -1,8 +1,10 @@
 #include "lb/io/nft/address_vips.hpp"
 
 #include <algorithm>
+#include <cerrno>
 #include <variant>
 
+#include "lb/core/probe_vip.hpp"
 #include "lb/io/nft/elements.hpp"
 #include "lb/io/nft/link.hpp"
 
@@ -12,6 +14,12 @@ namespace {
 bool is_outside(const SchemaOptions& options, const Vip& vip) {
   const IpAddress& address = vip.endpoint.address;
   return address.family() == options.family && !(options.range && options.range->contains(address));
+}
+
+/// The self-test's backend is bound to one address, so its responses need no correction.
+bool needs_udp_hooks(const SchemaOptions& options, const Vip& vip) {
+  return vip.protocol == Protocol::udp && vip.endpoint.address.family() == options.family &&
+         !(options.range && vip.endpoint == probe_endpoint(*options.range));
 }
 
 }  // namespace
@@ -64,6 +72,25 @@ void write_outside_port(netlink::Writer& out, netlink::Socket& socket, const Sch
   muster::nft::write_keys(out, {options.table, options.family, std::string{kOutsidePortsSet}},
                           {&key, 1});
   out.end();
+}
+
+OptionalRules rules_needed_by(const SchemaOptions& options, const std::set<Vip>& vips) {
+  return {std::ranges::any_of(vips, [&](const Vip& vip) { return is_outside(options, vip); }),
+          std::ranges::any_of(vips, [&](const Vip& vip) { return needs_udp_hooks(options, vip); })};
+}
+
+Result<OptionalRules> read_optional_rules(netlink::Socket& socket, const SchemaOptions& options) {
+  OptionalRules found;
+  const auto ports =
+      dump_set(socket, options.family, options.table, kOutsidePortsSet, [&](const auto& message) {
+        each_element(message, [&found](netlink::Bytes) { found.outside = true; });
+      });
+  if (!ports && ports.error().value() != ENOENT) return ports.error();
+  const auto hook =
+      muster::nft::read_objects(socket, nf_family(options.family), NFT_MSG_GETCHAIN, options.table,
+                                kUdpResponseHook, [&found](const auto&) { found.udp = true; });
+  if (!hook) return hook.error();
+  return found;
 }
 
 bool has_outside_ports(netlink::Socket& socket, const SchemaOptions& options,

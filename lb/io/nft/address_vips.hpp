@@ -33,7 +33,11 @@ class AddressVips {
 /// there.
 void write_outside_port(netlink::Writer& out, netlink::Socket& socket, const SchemaOptions& options,
                         const Vip& vip);
-/// Returns true if that set contains the port of each of `vips` that is outside the VIP range.
+OptionalRules rules_needed_by(const SchemaOptions& options, const std::set<Vip>& vips);
+/// Returns the optional rules that the kernel's table is meant to have.
+Result<OptionalRules> read_optional_rules(netlink::Socket& socket, const SchemaOptions& options);
+/// Returns true if kOutsidePortsSet contains the port of each of `vips` that is outside the VIP
+/// range.
 bool has_outside_ports(netlink::Socket& socket, const SchemaOptions& options,
                        const AppliedTable& vips);
 

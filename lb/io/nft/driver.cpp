@@ -91,6 +91,7 @@ class NftDriver final : public Driver {
   nft::SchemaOptions schema_of(Family family) const;
   Result<void> commit(netlink::Writer& out);
   Result<void> commit_commands(netlink::Writer& out, std::span<const Command> commands);
+  Result<void> add_optional_rules(netlink::Writer& out, const Transaction& transaction);
   void track_vips(const Transaction& transaction);
   Result<void> add_fallback_routes(const IpAddress& source, const routes::Uplink& uplink,
                                    std::vector<routes::Route>& wanted, WatchedRoutes& watched);
@@ -163,6 +164,7 @@ Result<void> NftDriver::probe(bool syn_failover) {
     netlink::Writer out;
     nft::begin_batch(out, nft_->next_sequence());
     nft::write_schema(out, *nft_, options);
+    nft::write_optional_rules(out, *nft_, options, {.outside = true, .udp = true});
     nft::write_class(out, *nft_, options, {family, Protocol::tcp, {Policy::random, 2}}, false);
     nft::write_class(out, *nft_, options, {family, Protocol::udp, {Policy::round_robin, 2}}, false);
     nft::write_class(out, *nft_, options,
@@ -267,18 +269,30 @@ Result<void> NftDriver::read_sets(netlink::Socket& socket, Family family,
   return {};
 }
 
-/// Returns the VIPs of a table that lacks the set of outside ports, as that of release 0.4.0 does.
-/// The transaction that creates the set must also fill it.
-std::set<Vip> vips_of_older_table(netlink::Socket& socket, Family family, std::string_view table) {
+/// Appends the optional rules that the kernel's table has or needs. A table of release 0.4.0 lacks
+/// the set of outside ports, and the transaction that creates the set must also fill it.
+void redeclare_optional_rules(netlink::Writer& out, netlink::Socket& socket,
+                              const nft::SchemaOptions& options) {
+  const auto read = nft::read_optional_rules(socket, options);
+  const auto present = read ? *read : nft::OptionalRules{.outside = true, .udp = true};
   std::set<Vip> vips;
-  if (nft::dump_set(socket, family, table, nft::kOutsidePortsSet, [](const auto&) {})) return vips;
-  for (const Protocol protocol : kProtocols) {
-    for (const nft::Set set : {nft::Set::vips, nft::Set::refused}) {
-      (void)nft::dump_set(socket, family, table, nft::set_name(set, protocol),
-                          [&](const auto& dump) { nft::read_vips(dump, family, protocol, vips); });
+  const auto add = [&](nft::Set set, Protocol protocol) {
+    (void)nft::dump_set(
+        socket, options.family, options.table, nft::set_name(set, protocol),
+        [&](const auto& dump) { nft::read_vips(dump, options.family, protocol, vips); });
+  };
+  if (!nft::dump_set(socket, options.family, options.table, nft::kOutsidePortsSet,
+                     [](const auto&) {})) {
+    for (const Protocol protocol : kProtocols) {
+      for (const nft::Set set : {nft::Set::vips, nft::Set::refused}) add(set, protocol);
     }
+    for (const Vip& vip : vips) nft::write_outside_port(out, socket, options, vip);
+  } else if (!present.udp) {
+    add(nft::Set::vips, Protocol::udp);  // another program may have deleted the hook
   }
-  return vips;
+  const nft::OptionalRules needed = nft::rules_needed_by(options, vips);
+  nft::write_optional_rules(out, socket, options,
+                            {present.outside || needed.outside, present.udp || needed.udp});
 }
 
 /// Returns the needed change. A table that must be replaced is left to the programmer, because it
@@ -292,9 +306,7 @@ Result<nft::TableChange> NftDriver::repair_rules(netlink::Socket& socket, Family
                           [&](const auto& message) { elements.read(message, family, map); });
     }
     nft::write_schema(out, socket, schema_of(family));
-    for (const Vip& vip : vips_of_older_table(socket, family, config_.table)) {
-      nft::write_outside_port(out, socket, schema_of(family), vip);
-    }
+    redeclare_optional_rules(out, socket, schema_of(family));
     std::set<SizeClass> written;
     for (const SizeClass& size_class : elements.classes()) {
       const bool first = !nft::has_affinity(written, family, size_class.protocol);
@@ -506,6 +518,27 @@ Result<void> NftDriver::apply_atomically(const Transaction& transaction) {
   return apply_after(*drops, transaction);
 }
 
+/// Appends the outside ports and the missing optional rules for the transaction's VIPs.
+Result<void> NftDriver::add_optional_rules(netlink::Writer& out, const Transaction& transaction) {
+  std::set<Vip> vips;
+  for (const Command& command : transaction.commands) {
+    if (const auto* put = std::get_if<PutSelector>(&command)) vips.insert(put->vip);
+    if (const auto* put = std::get_if<PutRefusal>(&command)) vips.insert(put->vip);
+  }
+  for (const Family family : kFamilies) {
+    const nft::SchemaOptions options = schema_of(family);
+    for (const Vip& vip : vips) nft::write_outside_port(out, *nft_, options, vip);
+    const nft::OptionalRules needed = nft::rules_needed_by(options, vips);
+    if (!needed.outside && !needed.udp) continue;
+    const auto present =
+        transaction.reset ? nft::OptionalRules{} : nft::read_optional_rules(*nft_, options);
+    if (!present) return present.error();
+    nft::write_optional_rules(out, *nft_, options,
+                              {needed.outside && !present->outside, needed.udp && !present->udp});
+  }
+  return {};
+}
+
 /// Commits both in one batch. The counters of the orphaned slots are discarded.
 Result<void> NftDriver::apply_after(std::span<const Command> orphan_drops,
                                     const Transaction& transaction) {
@@ -524,13 +557,7 @@ Result<void> NftDriver::apply_after(std::span<const Command> orphan_drops,
     if (!classes.insert(size_class).second) continue;
     nft::write_class(out, *nft_, schema_of(size_class.family), size_class, first);
   }
-  const auto write_port = [&](const Vip& vip) {
-    nft::write_outside_port(out, *nft_, schema_of(vip.endpoint.address.family()), vip);
-  };
-  for (const Command& command : transaction.commands) {
-    if (const auto* put = std::get_if<PutSelector>(&command)) write_port(put->vip);
-    if (const auto* put = std::get_if<PutRefusal>(&command)) write_port(put->vip);
-  }
+  if (const auto done = add_optional_rules(out, transaction); !done) return done;
   auto done = commit_commands(out, transaction.commands);
   detail_ = nft_->detail();
   if (!done) return done;

@@ -65,6 +65,9 @@ void FlowWriter::reject_local_udp(std::string_view output) {
       jump(NFT_GOTO, "nobody");
     });
   }
+}
+
+void FlowWriter::reject_local_udp_outside_range(std::string_view output) {
   rule(output, [this] {
     load_service(Protocol::udp);
     must_be_in(set_name(Set::refused, Protocol::udp));

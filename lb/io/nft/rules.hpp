@@ -32,15 +32,18 @@ using muster::nft::TableWriter;
 /// entries on demand.
 inline constexpr std::uint32_t kMaxUdpResponseEntries = 1U << 20;
 
+inline constexpr std::string_view kUdpResponseHook = "own_answers";
+
 class VipTableWriter : protected TableWriter {
  protected:
   using TableWriter::TableWriter;
 
   /// Writes chains that give the responses of local UDP backends the source address that the
-  /// request was sent to. `match_vip` writes the match for VIP traffic, which runs at `priority` in
-  /// the input hook.
-  void correct_udp_response_source(std::int32_t priority, const std::function<void()>& match_vip,
-                                   std::uint32_t capacity = kMaxUdpResponseEntries);
+  /// request was sent to. `match_vip` writes the match for VIP traffic.
+  void udp_response_chains(const std::function<void()>& match_vip,
+                           std::uint32_t capacity = kMaxUdpResponseEntries);
+  /// Activates those chains. Requests reach them at `priority` in the input hook.
+  void udp_response_hooks(std::int32_t priority);
   /// Writes a chain that refuses connections, and the sets that count them (read_refusals()).
   void counting_refusal_chain(std::string_view name);
   void count_refusals(std::string_view chain, Protocol protocol);

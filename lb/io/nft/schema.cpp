@@ -64,11 +64,16 @@ class SchemaWriter : private FlowWriter {
     dnat_hook("output", NF_INET_LOCAL_OUT);
     if (options_.syn_failover) reject_local_udp("output");  // without timeouts it would pin flows
     masquerade_chain();
-    correct_udp_response_source(kFilterPriority, [this] { match_balanced_udp(); });
+    udp_response_chains([this] { match_balanced_udp(); });
     guard_chains();
     if (options_.syn_failover) retry_chain();
     filter_hook("guard_prerouting", NF_INET_PRE_ROUTING);
     filter_hook("guard_output", NF_INET_LOCAL_OUT);
+  }
+
+  void write(const OptionalRules& rules) {
+    if (rules.udp) udp_response_hooks(kFilterPriority);
+    if (rules.outside) outside_rules();
   }
 
  private:
@@ -150,26 +155,38 @@ class SchemaWriter : private FlowWriter {
     }
   }
 
-  /// Applies `action` to the packets that may be for a VIP. Other packets cost one inline test and
-  /// one lookup in a bitmap, which is how the kernel stores a set of ports.
-  template <class Action>
-  void for_possible_vips(std::string_view chain, Action action) {
-    if (options_.range) {
-      rule(chain, [&] {
-        match_range(*options_.range);
-        action();
-      });
-    }
-    rule(chain, [&] {
-      payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, kReg);
-      must_be_in(kOutsidePortsSet);
-      action();
+  void dnat_hook(std::string_view name, std::uint32_t number) {
+    hook(name, number, "nat", kDnatPriority);
+    if (!options_.range) return;
+    rule(name, [this] {
+      match_range(*options_.range);
+      jump(NFT_JUMP, "services");
     });
   }
 
-  void dnat_hook(std::string_view name, std::uint32_t number) {
-    hook(name, number, "nat", kDnatPriority);
-    for_possible_vips(name, [this] { jump(NFT_JUMP, "services"); });
+  /// Treats packets to the ports of VIPs outside the range like those to the range. The kernel
+  /// stores a set of ports as a bitmap, so other packets cost no hash lookup.
+  void outside_rules() {
+    const auto match_port = [this] {
+      payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, kReg);
+      must_be_in(kOutsidePortsSet);
+    };
+    for (const std::string name : {"prerouting", "output"}) {
+      rule(name, [&] {
+        match_port();
+        jump(NFT_JUMP, "services");
+      });
+      rule("guard_" + name, [&] {
+        match_port();
+        guard_new();
+      });
+    }
+    if (options_.syn_failover) reject_local_udp_outside_range("output");
+  }
+
+  void guard_new() {
+    match_new();
+    jump(NFT_GOTO, "guard");
   }
 
   /// Only the packets of containers need masquerading. They have an input interface, unless
@@ -246,10 +263,12 @@ class SchemaWriter : private FlowWriter {
   /// local client.
   void filter_hook(std::string_view name, std::uint32_t number) {
     hook(name, number, "filter", kGuardPriority);
-    for_possible_vips(name, [this] {
-      match_new();
-      jump(NFT_GOTO, "guard");
-    });
+    if (options_.range) {
+      rule(name, [this] {
+        match_range(*options_.range);
+        guard_new();
+      });
+    }
     if (!options_.syn_failover) return;
     rule(name, [this] {
       match_reset();
@@ -381,6 +400,11 @@ std::string schema_comment(const SchemaOptions& options) {
 
 void write_schema(netlink::Writer& out, netlink::Socket& socket, const SchemaOptions& options) {
   SchemaWriter{out, socket, options}.write();
+}
+
+void write_optional_rules(netlink::Writer& out, netlink::Socket& socket,
+                          const SchemaOptions& options, const OptionalRules& rules) {
+  SchemaWriter{out, socket, options}.write(rules);
 }
 
 }  // namespace muster::lb::nft

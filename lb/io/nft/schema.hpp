@@ -61,6 +61,15 @@ bool has_affinity(const std::set<SizeClass>& classes, Family family, Protocol pr
 /// The caller has opened the batch, and removes what was there before.
 void write_schema(netlink::Writer& out, netlink::Socket& socket, const SchemaOptions& options);
 
+/// The rules that cost each packet of the host, and that only some VIPs need. A table gets each
+/// group with the first such VIP, and keeps it.
+struct OptionalRules {
+  bool outside = false;  // for VIPs outside the range
+  bool udp = false;      // the hooks that correct the source of UDP responses
+};
+void write_optional_rules(netlink::Writer& out, netlink::Socket& socket,
+                          const SchemaOptions& options, const OptionalRules& rules);
+
 /// Appends the messages for the rules of one size class: one chain and its way in. Written when
 /// the first Vip needs it; all of them at once would take 40 ms and fill 3,000 lines of listing.
 /// The first with affinity of its family and protocol also brings what they share.

@@ -34,6 +34,7 @@ class FlowWriter : protected VipTableWriter {
   void match_balanced_udp();
   /// Rules at the end of the chain `output` that refuse what udp could not be balanced.
   void reject_local_udp(std::string_view output);
+  void reject_local_udp_outside_range(std::string_view output);
 
   const SchemaOptions& options_;
 };

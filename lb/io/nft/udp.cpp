@@ -17,6 +17,7 @@ namespace {
 /// Runs before conntrack (-200).
 constexpr std::int32_t kResponsePriority = -300;
 constexpr std::string_view kResponseMap = "udp_responses";
+constexpr std::uint32_t kKeyAddress = kReg + 2;  // the register after the two ports
 constexpr std::uint32_t kResponseEntrySeconds = 300;
 /// The server ports of flows that did not fit into the map.
 constexpr std::string_view kOverflowSet = "udp_overflow";
@@ -29,11 +30,9 @@ constexpr std::uint32_t kMaxOverflowPorts = 256;
 /// differs from the DNAT target, conntrack does not match the response and the client drops it.
 /// These rules correct the source address before conntrack runs. Masquerading would also work, but
 /// would hide the client's address.
-void VipTableWriter::correct_udp_response_source(std::int32_t priority,
-                                                 const std::function<void()>& match_vip,
-                                                 std::uint32_t capacity) {
-  const std::uint32_t address = kReg + 2;
-  const std::uint32_t request_destination = address + address_size() / 4;
+void VipTableWriter::udp_response_chains(const std::function<void()>& match_vip,
+                                         std::uint32_t capacity) {
+  const std::uint32_t request_destination = kKeyAddress + address_size() / 4;
   // The ports come first, because nft 1.0.6 cannot list a rule whose map key starts with an IPv6
   // address.
   dynamic_set(kResponseMap,
@@ -48,7 +47,7 @@ void VipTableWriter::correct_udp_response_source(std::int32_t priority,
     match_protocol(Protocol::udp);
     payload(NFT_PAYLOAD_TRANSPORT_HEADER, 0, 2, kReg);
     payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, kReg + 1);
-    load_source(address);
+    load_source(kKeyAddress);
     load_destination(request_destination);
   };
   chain("record_udp");
@@ -74,6 +73,9 @@ void VipTableWriter::correct_udp_response_source(std::int32_t priority,
     load_request();
     dynset(kResponseMap, NFT_DYNSET_OP_DELETE, request_destination);
   });
+}
+
+void VipTableWriter::udp_response_hooks(std::int32_t priority) {
   hook("own_servers", NF_INET_LOCAL_IN, "filter", priority);
   rule("own_servers", [&] {
     match_protocol(Protocol::udp);
@@ -82,12 +84,12 @@ void VipTableWriter::correct_udp_response_source(std::int32_t priority,
     compare(NFT_CMP_EQ, {&kOriginal, 1});
     jump(NFT_GOTO, "udp_request");
   });
-  hook("own_answers", NF_INET_LOCAL_OUT, "filter", kResponsePriority);
-  rule("own_answers", [&] {
+  hook(kUdpResponseHook, NF_INET_LOCAL_OUT, "filter", kResponsePriority);
+  rule(kUdpResponseHook, [&] {
     match_protocol(Protocol::udp);
     payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, kReg);
     payload(NFT_PAYLOAD_TRANSPORT_HEADER, 0, 2, kReg + 1);
-    load_destination(address);
+    load_destination(kKeyAddress);
     lookup(kResponseMap, kReg);
     store_source(kReg);
   });
