@@ -35,20 +35,9 @@ bool is_url(const std::string& text) {
   return text.find("://") != std::string::npos;
 }
 
-// This node's own connections pass no such chain, so what is found is no verdict on them.
-void check_firewall(const api::Strings& chains, TraceReport& steps) {
-  if (chains.empty()) return;
-  steps.add(
-      Verdict::unknown, "firewall",
-      join(chains) +
-          " drops forwarded packets by default, so containers with their own IP address may not "
-          "reach VIPs; set lb.forward_accept = true, or add the rule that `muster check` suggests");
-}
-
 /// Starts a trace to a VIP. Returns the daemon's driver, or "off".
 std::string check_daemon(const Target& target, Traffic traffic, TraceReport& steps) {
   const api::Status status = check_node(target, traffic, steps);
-  check_firewall(*status.lb.dropping, steps);
   return status.lb.driver.empty() ? "off" : status.lb.driver;
 }
 
