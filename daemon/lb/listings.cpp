@@ -171,7 +171,8 @@ bool VipFilter::matches(const Task& task) const {
 
 StoredTasks TaskFilter::candidates(const TaskIndex& index) const {
   if (!app.empty()) return index.app_candidates(app);
-  return id.empty() ? vip.candidates(index) : index.with_id(id);
+  if (!id.empty()) return index.with_id(id);
+  return vip.empty() && !node.empty() ? index.on_agent(node) : vip.candidates(index);
 }
 
 bool TaskFilter::matches(const Task& task) const {

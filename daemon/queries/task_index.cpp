@@ -1,6 +1,7 @@
 #include "daemon/queries/task_index.hpp"
 
 #include <algorithm>
+#include <set>
 
 #include "base/app.hpp"
 #include "base/hash.hpp"
@@ -95,6 +96,19 @@ StoredTasks TaskIndex::with_id(const std::string& id) const {
   for (const auto& framework : view_.frameworks()) {
     const auto row = view_.rows().find({framework.first, task});
     if (row != view_.rows().end() && row->second.visible) tasks.push_back(row->second.value);
+  }
+  return tasks;
+}
+
+StoredTasks TaskIndex::on_agent(const std::string& id_or_address) const {
+  std::set<AgentId> agents{AgentId{id_or_address}};
+  const auto address = IpAddress::parse(id_or_address);
+  for (const auto& [id, agent] : view_.agents()) {
+    if (std::ranges::count(agent->addresses, address) > 0) agents.insert(id);
+  }
+  StoredTasks tasks;
+  for (const auto& [key, row] : view_.rows()) {
+    if (row.visible && agents.contains(*row.agent)) tasks.push_back(row.value);
   }
   return tasks;
 }

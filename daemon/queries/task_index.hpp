@@ -32,6 +32,9 @@ class TaskIndex {
   StoredTasks vip_candidates(std::string_view host) const;
   /// Returns exactly the tasks with this ID, at most one per framework.
   StoredTasks with_id(const std::string& id) const;
+  /// Returns exactly the tasks on the agents with this ID or address. It visits every task, but
+  /// decodes none.
+  StoredTasks on_agent(const std::string& id_or_address) const;
 
  private:
   /// Includes both ends. It never shrinks, and is removed with its last task.

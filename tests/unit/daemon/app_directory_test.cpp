@@ -166,5 +166,24 @@ TEST_CASE("a search by app, VIP or ID does not visit the tasks of other apps") {
   CHECK(task_filter("app7").candidates(cluster.index).empty());
 }
 
+TEST_CASE("a search by node selects the tasks of the agent with that ID or address") {
+  IndexedView cluster;
+  Agent agent = testing::make_agent("a2");
+  agent.addresses = {testing::ip("10.0.0.2"), testing::ip("fd00::2")};
+  cluster.write({cluster::shard_of(agent), cluster::record_key(agent.id), *cluster::encode(agent)});
+  cluster.put(testing::make_task("t1", "a1"));
+  cluster.put(testing::make_task("t2", "a2"));
+  cluster.put(testing::make_task("t3", "unknown"));
+  for (const char* const node : {"a1", "a2", "10.0.0.2", "fd00::2", "10.0.0.3", "unknown"}) {
+    CAPTURE(node);
+    TaskFilter filter = task_filter("");
+    filter.node = node;
+    const StoredTasks candidates = filter.candidates(cluster.index);
+    const auto expected = matching_keys(cluster.view.list(), filter);
+    CHECK(matching_keys(candidates, filter) == expected);
+    CHECK(candidates.size() == expected.size());
+  }
+}
+
 }  // namespace
 }  // namespace muster::daemon
