@@ -81,6 +81,7 @@ def test_check_reports_blocking_chains_and_suggests_working_rules(node_without_d
                                                        ("docker_accepting_only_vips", set()), ("range_rejected", set())])
 def test_check_gives_advice_on_vip_connections_until_a_rule_accepts_them(node_without_daemon, firewall, blocking_chains):
     node = node_without_daemon
+    node.configure(NETWORK_CONFIG, lb="enabled = true")
     node.sh("nft flush ruleset\n" + FIREWALLS[firewall][0])
     advice = re.findall(r"firewall chain (\S+ \S+ \S+) drops VIP connections.*\n.*run: (.*)", node.muster("check").stdout)
     assert {chain for chain, _ in advice} == blocking_chains

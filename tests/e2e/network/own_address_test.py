@@ -118,8 +118,8 @@ def test_metrics_count_used_and_available_addresses(cluster, containers):
     assert cluster.metric(host, 'muster_network_addresses{network="dcos"}') == 253
 
 
-def test_check_reports_the_missing_cni_directory(cluster):
-    assert "/etc/muster/cni" in check_output(cluster, 3)
+def test_check_says_that_it_cannot_verify_the_cni_setup_without_an_agent(cluster):
+    assert line_mentions(check_output(cluster, 3), "advice", "CNI", "Mesos agent")
 
 
 def test_disabled_forwarding_and_an_overlapping_route_are_reported(cluster):
