@@ -63,25 +63,26 @@ void add_server(const std::vector<std::string_view>& words, std::vector<std::str
 ResolvConf ResolvConf::parse(std::string_view text) {
   ResolvConf settings;
   const std::vector<std::string_view> lines = split(text, "\n");
-  for (const std::string_view line : lines) {
-    const auto words = strict_words(line);
-    add_server(words, settings.servers);
-    if (words.empty() || words[0] != "options") continue;
-    for (std::size_t i = 1; i < words.size(); ++i) settings.options.emplace_back(trim(words[i]));
-  }
+  for (const std::string_view line : lines) add_server(strict_words(line), settings.servers);
   for (const std::string_view line : lines) {
     const auto words = tolerant_words(line);
+    if (words.size() < 2) continue;
     add_server(words, settings.servers);
-    if (words.size() > 1 && (words[0] == "search" || words[0] == "domain")) {
+    if (words[0] == "options") {
+      settings.options.insert(settings.options.end(), words.begin() + 1, words.end());
+    } else if (words[0] == "search" || words[0] == "domain") {
       settings.search.assign(words.begin() + 1, words.end());
     }
   }
   return settings;
 }
 
-bool ResolvConf::has_option(std::string_view option) const {
-  return std::ranges::any_of(options,
-                             [option](const auto& word) { return word.starts_with(option); });
+bool has_resolver_option(std::string_view text, std::string_view option) {
+  const auto is_option = [option](std::string_view word) { return word.starts_with(option); };
+  return std::ranges::any_of(split(text, "\n"), [&](std::string_view line) {
+    const auto words = strict_words(line);
+    return !words.empty() && words.front() == "options" && std::ranges::any_of(words, is_option);
+  });
 }
 
 }  // namespace muster

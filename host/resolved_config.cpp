@@ -5,7 +5,6 @@
 #include <optional>
 #include <span>
 
-#include "base/resolv_conf.hpp"
 #include "base/text.hpp"
 #include "host/resolver_text.hpp"
 #include "host/system_files.hpp"
@@ -126,7 +125,7 @@ bool is_resolved_stub(std::string_view address) {
 
 std::vector<std::string> cluster_search_domains(const HostFiles& files, const std::string& domain) {
   std::vector<std::string> found;
-  for (const std::string& word : ResolvConf::parse(files.read(kResolvedServerList)).search) {
+  for (const std::string& word : values_of(files.read(kResolvedServerList), "search")) {
     const std::string name = ascii_lower(word);
     // The name can come from DHCP, and becomes part of a shell command.
     const bool is_plain =

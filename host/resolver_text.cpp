@@ -82,7 +82,7 @@ std::string with_block(std::string_view text, std::string_view server) {
 std::string without_rotation(std::string_view text) {
   std::string out;
   for (const std::string_view line : whole_lines(text)) {
-    if (!ResolvConf::parse(line).has_option("rotate")) {
+    if (!has_resolver_option(line, "rotate")) {
       out += line;
       continue;
     }

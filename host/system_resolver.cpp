@@ -173,7 +173,7 @@ std::string probe_failure_cause(const HostFiles& files, const dns::ServerOptions
     return "systemd-resolved does not query muster; run `muster resolv install` again, and check "
            "`resolvectl status` and `journalctl -u muster-resolved`";
   }
-  if (ResolvConf::parse(files.read(kResolvConf)).has_option("rotate")) {
+  if (has_resolver_option(files.read(kResolvConf), "rotate")) {
     return "/etc/resolv.conf has `options rotate`; remove it from the file or its manager";
   }
   return "muster's responses do not reach programs; check the firewall, /etc/nsswitch.conf, and "

@@ -8,10 +8,9 @@ namespace muster::dns {
 
 std::vector<Upstream> parse_resolv_conf(std::string_view text, const std::vector<Endpoint>& own) {
   constexpr std::size_t kMaxServers = 16;
-  const ResolvConf settings = ResolvConf::parse(text);
-  const bool tcp_only = settings.has_option("use-vc");
+  const bool tcp_only = has_resolver_option(text, "use-vc");
   std::vector<Upstream> out;
-  for (const std::string& address : settings.servers) {
+  for (const std::string& address : ResolvConf::parse(text).servers) {
     auto server = Upstream::parse(address);
     if (!server || std::ranges::find(own, server->endpoint) != own.end()) continue;
     server->tcp_only = tcp_only;

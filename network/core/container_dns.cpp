@@ -15,10 +15,8 @@ bool is_resolver_word(std::string_view word) {
          std::ranges::all_of(word, [](char c) { return c > ' ' && c < '\x7f'; });
 }
 
-/// Omits a trailing comment, and the `.` that systemd-resolved writes for an empty search list.
+/// Omits invalid words, and the `.` that systemd-resolved writes for an empty search list.
 std::vector<std::string> usable_words(std::vector<std::string> words) {
-  const auto is_comment = [](const std::string& word) { return word.find_first_of("#;") == 0; };
-  words.erase(std::ranges::find_if(words, is_comment), words.end());
   std::erase_if(words, [](const auto& word) { return !is_resolver_word(word) || word == "."; });
   words.resize(std::min(words.size(), kMaxResolverWords));
   return words;

@@ -38,10 +38,9 @@ TEST_CASE("resolv.conf: use-vc applies to all servers") {
 }
 
 TEST_CASE("resolv.conf: an option is any word that starts with its name, even after a #") {
-  CHECK(ResolvConf::parse("options rotate,timeout:1\n").has_option("rotate"));
-  CHECK(ResolvConf::parse("options timeout:1 # rotate\n").has_option("rotate"));
-  CHECK_FALSE(
-      ResolvConf::parse("options timeout:1,rotate\n options rotate\n").has_option("rotate"));
+  CHECK(has_resolver_option("options rotate,timeout:1\n", "rotate"));
+  CHECK(has_resolver_option("options timeout:1 # rotate\n", "rotate"));
+  CHECK_FALSE(has_resolver_option("options timeout:1,rotate\n options rotate\n", "rotate"));
 }
 
 TEST_CASE("resolv.conf: IPv4 addresses are read as inet_aton() reads them") {

@@ -45,7 +45,7 @@ TEST_CASE("resolver text: removing muster's block restores any resolv.conf byte 
     std::erase(servers, "127.0.0.1");
     servers.insert(servers.begin(), "127.0.0.1");
     CHECK(name_server_addresses(installed) == servers);
-    CHECK_FALSE(ResolvConf::parse(installed).has_option("rotate"));
+    CHECK_FALSE(has_resolver_option(installed, "rotate"));
     CHECK(without_block(installed) == text);
   });
 }

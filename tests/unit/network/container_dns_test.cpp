@@ -28,6 +28,7 @@ TEST_CASE("container dns: resolv.conf is parsed as the C library parses it") {
   CHECK(file.search == Words{"a.test", "b.test"});
   CHECK(file.options == Words{"ndots:2", "rotate"});
   CHECK(parse_resolver_file("search a.test\ndomain b.test").search == Words{"b.test"});
+  CHECK(parse_resolver_file("options a # b\noptions c#d").options == Words{"a", "c"});
   CHECK(parse_resolver_file("search .\n") == DnsSettings{});
 }
 
