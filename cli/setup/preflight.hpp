@@ -13,7 +13,7 @@ namespace muster::cli {
 
 void add_findings(PreflightResult::Level level, const std::vector<network::PathProblem>& problems,
                   std::vector<PreflightResult>& found);
-/// Names the firewall chains that would drop the VIP connections of a container on a CNI bridge.
+/// Names the firewall chains that would drop the VIP connections of a container on a new bridge.
 std::vector<PreflightResult> advise_on_vip_firewall(const config::Config&,
                                                     const std::string& driver);
 /// Returns the options of `muster network` that come from the configuration.

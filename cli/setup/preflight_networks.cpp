@@ -213,13 +213,13 @@ void add_findings(PreflightResult::Level level, const std::vector<network::PathP
 std::vector<PreflightResult> advise_on_vip_firewall(const Config& config,
                                                     const std::string& driver) {
   constexpr Port kAnyPort = *Port::from(31'000);
-  const std::string description = "VIP connections from containers outside Docker's bridges";
+  const std::string description = "VIP connections from bridges that its rules do not name";
   std::vector<PreflightResult> advice;
   for (const std::string& range : {config.lb.vip_range_v4, config.lb.vip_range_v6}) {
     const Endpoint vip{Prefix::parse(range)->last(), kAnyPort};
     const IpAddress other = rtnl::remote_address(vip.address.family());
     const std::string match = (vip.address.is_v4() ? "ip daddr " : "ip6 daddr ") + range;
-    firewall::Packet packet{other, vip.address, "cni0", {}, Protocol::tcp, kAnyPort.number()};
+    firewall::Packet packet{other, vip.address, "a-bridge", {}, Protocol::tcp, kAnyPort.number()};
     if (driver == "ipvs") {  // it takes the packet in the input hook
       add_findings(PreflightResult::Level::advice,
                    network::check_firewall({{description, packet, {{"-d " + range, match}}}}),
@@ -228,8 +228,8 @@ std::vector<PreflightResult> advise_on_vip_firewall(const Config& config,
     if (config.lb.forward_accept) continue;
     packet = {.source = other,
               .destination = other,
-              .in = "cni0",
-              .out = "eth0",
+              .in = "a-bridge",
+              .out = "an-uplink",
               .port = kAnyPort.number(),
               .before_dnat = vip};
     const network::AcceptRule rule{"-m conntrack --ctorigdst " + range, "ct original " + match};

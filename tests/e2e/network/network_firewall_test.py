@@ -48,6 +48,7 @@ FIREWALLS = {
     "unrelated_drops": ("iptables -A INPUT -s 192.0.2.1 -j DROP; iptables -A FORWARD -m limit --limit 1/s -j DROP", set()),
     "docker_accepting_containers": (DOCKER + "iptables -I DOCKER-USER -i mu+ -j ACCEPT", set()),
     "docker_accepting_only_vips": (DOCKER + "iptables -A FORWARD -m conntrack --ctorigdst 11.0.0.0/8 -j ACCEPT", {"ip filter FORWARD"}),
+    "docker_accepting_only_requests": (DOCKER + "iptables -A FORWARD -i cni0 -j ACCEPT", {"ip filter FORWARD"}),
     "ufw_accepting_only_dns": (UFW + "iptables -A INPUT -p udp --dport 53 -j ACCEPT", {"ip filter INPUT"}),
     "ufw_accepting_dns_and_the_agent": (
         UFW + "iptables -A INPUT -p udp --dport 53 -j ACCEPT; iptables -A INPUT -p tcp -m multiport --dports 5000:6000 -j ACCEPT", set()),
@@ -78,7 +79,7 @@ def test_check_reports_blocking_chains_and_suggests_working_rules(node_without_d
 
 
 @pytest.mark.parametrize("firewall, blocking_chains", [("none", set()), ("docker_and_ufw", {"ip filter FORWARD"}), ("nftables", {"inet host forward"}),
-                                                       ("docker_accepting_only_vips", set()), ("range_rejected", set())])
+                                                       ("docker_accepting_only_requests", {"ip filter FORWARD"}), ("docker_accepting_only_vips", set()), ("range_rejected", set())])
 def test_check_gives_advice_on_vip_connections_until_a_rule_accepts_them(node_without_daemon, firewall, blocking_chains):
     node = node_without_daemon
     node.configure(NETWORK_CONFIG, lb="enabled = true")
