@@ -90,6 +90,27 @@ TEST_CASE("the UDP hooks and the rules for outside VIPs come with the first VIP 
   }
 }
 
+TEST_CASE("one client port gets responses from two VIPs of the same wildcard backend") {
+  MUSTER_NEEDS_NETNS();
+  MUSTER_EXCEPT_IPTABLES("the task must listen on its own address");
+  const Topology net;
+  const auto dns =
+      net.node.run([] { return std::make_unique<NameServer>(at("0.0.0.0:5353"), "dns"); });
+  Node node{net.node};
+  node.add(task("1", {literal("11.9.0.1", 53, Protocol::udp)}, {"10.2.0.254:5353"}));
+  node.add(task("2", {literal("11.9.0.2", 53, Protocol::udp)}, {"10.2.0.254:5353"}));
+  // The two flows have the same reply tuple, so the kernel translates the second one's client port.
+  for (const char* vip : {"11.9.0.1:53", "11.9.0.2:53"}) {
+    CAPTURE(vip);
+    const Socket client = net.client.run([] { return Socket::udp_bound(at("10.1.0.2:40000")); });
+    const sockaddr_in to = socket_address(at(vip));
+    REQUIRE(::connect(client.fd(), reinterpret_cast<const sockaddr*>(&to), sizeof to) == 0);
+    REQUIRE(::send(client.fd(), "?", 1, 0) == 1);
+    CHECK(client.receive() == "dns");
+    if (on_ipvs()) return;  // IPVS does not translate ports
+  }
+}
+
 TEST_CASE("the response to a direct request keeps its source address after a request to a VIP") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("the task must listen on its own address");

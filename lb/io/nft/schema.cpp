@@ -25,7 +25,8 @@ namespace {
 constexpr std::int32_t kDnatPriority = -110;
 constexpr std::int32_t kGuardPriority = -99;
 constexpr std::int32_t kMasqueradePriority = 90;
-constexpr std::int32_t kFilterPriority = 0;
+/// After the input hook's NAT (100), which changes a client port that two flows would share.
+constexpr std::int32_t kUdpRequestPriority = 105;
 
 /// A client repeats its SYN after 1 s. By then the first attempt must be forgotten, so that the
 /// repeated one is balanced anew.
@@ -72,7 +73,7 @@ class SchemaWriter : private FlowWriter {
   }
 
   void write(const OptionalRules& rules) {
-    if (rules.udp) udp_response_hooks(kFilterPriority);
+    if (rules.udp) udp_response_hooks(kUdpRequestPriority);
     if (rules.outside) outside_rules();
   }
 
