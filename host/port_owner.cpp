@@ -18,7 +18,10 @@ namespace fs = std::filesystem;
 
 constexpr std::size_t kMaxProcesses = 1'000'000;  // looked into
 
-bool overlaps(const Endpoint& bound, const Endpoint& wanted) {
+bool overlaps(const diag::InetSocket& socket, const Endpoint& wanted) {
+  const bool is_v6_only = netlink::find(socket.attributes, INET_DIAG_SKV6ONLY).u8() == 1;
+  if (is_v6_only && wanted.address.is_v4()) return false;
+  const Endpoint& bound = socket.local;
   return bound.port == wanted.port &&
          (bound.address == wanted.address || bound.address.is_unspecified() ||
           wanted.address.is_unspecified());
@@ -30,7 +33,7 @@ std::optional<inet_diag_msg> find_socket(std::uint8_t protocol,
   std::optional<inet_diag_msg> found;
   const std::uint32_t states = protocol == IPPROTO_TCP ? diag::kListening : ~0U;
   (void)diag::each_socket(protocol, states, 0, [&](const diag::InetSocket& socket) {
-    const auto conflicts = [&socket](const Endpoint& at) { return overlaps(socket.local, at); };
+    const auto conflicts = [&socket](const Endpoint& at) { return overlaps(socket, at); };
     if (!found && std::ranges::any_of(wanted, conflicts)) found = socket.header;
   });
   return found;

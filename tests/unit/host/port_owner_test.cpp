@@ -8,6 +8,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/ip/udp.hpp>
+#include <boost/asio/ip/v6_only.hpp>
 #include <boost/system/errc.hpp>
 #include <doctest/doctest.h>
 
@@ -39,6 +40,19 @@ TEST_CASE("who has a port is named: this very process here") {
 
   const asio::ip::tcp::acceptor tcp{context, {asio::ip::make_address("0.0.0.0"), 0}};
   CHECK(port_owner({at("127.0.0.9", tcp.local_endpoint().port())}).ends_with(own()));
+}
+
+TEST_CASE("an IPv6 wildcard listener holds the IPv4 port only if it is dual-stack") {
+  asio::io_context context;
+  for (const bool is_v6_only : {false, true}) {
+    asio::ip::tcp::acceptor tcp{context, asio::ip::tcp::v6()};
+    tcp.set_option(asio::ip::v6_only{is_v6_only});
+    tcp.bind({asio::ip::tcp::v6(), 0});
+    tcp.listen();
+    const std::uint16_t port = tcp.local_endpoint().port();
+    CHECK(port_owner({at("::1", port)}, Transport::tcp).ends_with(own()));
+    CHECK(port_owner({at("127.0.0.1", port)}, Transport::tcp).ends_with(own()) != is_v6_only);
+  }
 }
 
 TEST_CASE("a socket that systemd keeps for a service is the service's") {
