@@ -269,8 +269,8 @@ Result<void> NftDriver::read_sets(netlink::Socket& socket, Family family,
   return {};
 }
 
-/// Appends the optional rules that the kernel's table has or needs. A table of release 0.4.0 lacks
-/// the set of outside ports, and the transaction that creates the set must also fill it.
+/// Appends the optional rules that the kernel's table has or needs. A table of release 0.4.0 has
+/// no set of outside ports, and the transaction that creates the set must also fill it.
 void redeclare_optional_rules(netlink::Writer& out, netlink::Socket& socket,
                               const nft::SchemaOptions& options) {
   const auto read = nft::read_optional_rules(socket, options);
