@@ -428,8 +428,9 @@ def test_docker_task_has_one_address_under_clusterd_and_is_counted(site):
 
         mesos_container = site.overlay.add_container(node)  # also makes the daemon count now
         series = ('_used{network="dcos"}', '_used{network="dcos",pool="docker"}', '{network="dcos",pool="docker"}')
-        wait_until(lambda: [node.api.metric("muster_network_addresses" + one) for one in series] == [1, 1, 125], "both pools are counted")
-        assert node.members()[node.address]["used"] == 2
+        # One condition, because a count can briefly be that of an earlier test's containers.
+        wait_until(lambda: [node.api.metric("muster_network_addresses" + one) for one in series] == [1, 1, 125]
+                   and node.members()[node.address]["used"] == 2, "both pools are counted")
         mesos_container.exit()
 
         assert task.replay_clusterd_call("before_sigterm").returncode == 0
