@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cstring>
+#include <netinet/in.h>  // must precede the kernel's headers
 #include <string>
 #include <utility>
 

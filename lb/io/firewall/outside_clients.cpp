@@ -1,6 +1,7 @@
 #include "lb/io/firewall/outside_clients.hpp"
 
 #include <algorithm>
+#include <netinet/in.h>  // must precede the kernel's headers
 #include <string>
 #include <vector>
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <netinet/in.h>  // must precede the kernel's headers
 #include <string>
 
 #include <linux/netfilter.h>

@@ -1,3 +1,5 @@
+#include <netinet/in.h>  // must precede the kernel's headers
+
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
