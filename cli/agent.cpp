@@ -22,6 +22,7 @@
 #include "daemon/version.hpp"
 #include "host/file_access.hpp"
 #include "host/notify.hpp"
+#include "lb/io/bpf/driver.hpp"
 
 namespace muster::cli {
 namespace {
@@ -85,6 +86,12 @@ Config load_validated(const std::string& config_file, const std::vector<std::str
       config::load_config(config_file, config::Overrides::from_environment(set), draft));
   check_service_access(config, draft);
   check_files(config);
+  // The daemon would start without load balancing, so this must stop an upgrade to such a build.
+  if (config.lb.enabled && config.lb.driver == "bpf" && !lb::is_bpf_driver_built()) {
+    throw ConfigError{
+        "lb.driver: this build of muster does not include the bpf driver; set the key to \"nft\", "
+        "or install the native package"};
+  }
   daemon::try_start(config, [](const std::string& missing) { throw config::Unavailable{missing}; });
   // With a state directory, this would create the node's identity or advance its epoch.
   config.state.directory.clear();

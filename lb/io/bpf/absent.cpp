@@ -32,6 +32,10 @@ std::unique_ptr<Driver> make_bpf_driver(const std::string& table) {
   return std::make_unique<NoBpf>(table);
 }
 
+bool is_bpf_driver_built() {
+  return false;
+}
+
 Result<std::vector<std::string>> retire_bpf(const std::string& table) {
   return bpf::unpin(table);
 }

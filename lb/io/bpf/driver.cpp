@@ -214,6 +214,10 @@ std::unique_ptr<Driver> make_bpf_driver(const std::string& table) {
   return std::make_unique<BpfDriver>(table);
 }
 
+bool is_bpf_driver_built() {
+  return true;
+}
+
 Result<std::vector<std::string>> retire_bpf(const std::string& table) {
   // Otherwise, a client that reconnects immediately could get a backend from the old programs.
   bpf::detach_programs(table);

@@ -16,6 +16,8 @@ namespace muster::lb {
 /// without, open() says so: Errc::no_bpf_build.
 std::unique_ptr<Driver> make_bpf_driver(const std::string& table);
 
+bool is_bpf_driver_built();
+
 /// Detaches and unpins the programs, after another driver has taken over.
 Result<std::vector<std::string>> retire_bpf(const std::string& table);
 
