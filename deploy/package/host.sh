@@ -45,6 +45,7 @@ uninstall() {  # uninstall PROGRAM
   remove_overlay_sysctls
   for unit in $units; do
     systemctl disable "$unit" >/dev/null 2>&1 || true
+    systemctl reset-failed "$unit" >/dev/null 2>&1 || true
   done
 }
 

@@ -59,6 +59,8 @@ require_valid_configuration() {
 # HAProxy keeps running, because a restart would close its connections. Returns false if the daemon does not start.
 restart_if_running() {
   has_systemd || return 0
+  # Static packages omit this unit. If it stayed active, it would not work after a rollback.
+  [ -e /lib/systemd/system/muster-ipset.socket ] || systemctl stop muster-ipset.socket >/dev/null 2>&1 || true
   systemctl daemon-reload || true
   # The helpers are stateless, and the next request starts their new versions.
   $invoke stop muster-netns.service muster-ipset.service >/dev/null 2>&1 || true

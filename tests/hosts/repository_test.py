@@ -17,7 +17,7 @@ ROOTS = {"debian11": ["bullseye"], "debian13": ["trixie", "dnf", "rpm"]}
 NEXT_VERSION = f"{VERSION}.1"
 
 # From docs/basics/cluster.md and docs/guides/packages.md.
-ADD_APT_REPOSITORY = f"""mkdir -p /etc/apt/keyrings && curl -fsS {URL}/muster.asc -o /etc/apt/keyrings/muster.asc
+ADD_APT_REPOSITORY = f"""install -d -m 755 /etc/apt/keyrings && (umask 022; curl -fsS {URL}/muster.asc -o /etc/apt/keyrings/muster.asc)
 echo "deb [signed-by=/etc/apt/keyrings/muster.asc] {URL}/apt stable main" >/etc/apt/sources.list.d/muster.list"""
 RPM_REPOSITORY = f"[muster]\nname=muster\nbaseurl={URL}/rpm\ngpgkey={URL}/muster.asc\ngpgcheck=1\nrepo_gpgcheck=1\n"
 
@@ -80,7 +80,7 @@ def test_apt_installs_upgrades_and_rolls_back(signer, repository, directory, sys
     deb = static_package(f"muster_{VERSION}+static_amd64.deb")
     signer.publish(repository, deb)
     with client_of(repository, system) as host:
-        output = host.sh(f"{ADD_APT_REPOSITORY}\napt-get update && apt-get install -y muster", timeout=INSTALL_TIMEOUT)
+        output = host.sh(f"umask 027\n{ADD_APT_REPOSITORY}\numask 022\napt-get update && apt-get install -y muster", timeout=INSTALL_TIMEOUT)
         assert "\nW: " not in output
         start_muster(host)
 
@@ -112,6 +112,32 @@ def test_apt_refuses_another_key_and_a_changed_package(signer, repository, direc
         install = host.run("apt-get", "install", "-y", "muster")
         assert install.returncode != 0 and "Hash Sum mismatch" in install.stderr
         assert not host.succeeds("which", "muster")
+
+
+def test_archive_installs_with_a_strict_umask_and_keeps_other_directories(repository):
+    archive = static_package(f"muster_{VERSION}_linux_amd64.tar.gz")
+    shutil.copy(archive, repository)
+    with client_of(repository, "debian11") as host:
+        host.sh("mkdir -p /usr/local/other/spool /usr/local/share/other")
+        host.sh(f"umask 027; cd /root; curl -fsS {URL}/{archive.name} | tar -xz && muster-*-linux-amd64/install --prefix /usr/local/",
+                timeout=INSTALL_TIMEOUT)
+        start_muster(host)
+        host.sh("/usr/local/install --prefix /usr/local --remove", timeout=INSTALL_TIMEOUT)
+        host.sh("test -d /usr/local/other/spool -a -d /usr/local/share/other -a -d /usr/local/bin")
+        assert not host.sh("find /usr/local -name '*muster*'")
+
+
+def test_upgrade_to_a_package_without_the_configured_driver_keeps_the_daemon(repository, directory):
+    deb = static_package(f"muster_{VERSION}+static_amd64.deb")
+    shutil.copy(deb, repository / "old.deb")
+    shutil.copy(with_next_version(deb, directory), repository)
+    with client_of(repository, "debian11") as host:
+        host.sh(f"cd /root; curl -fsS -O {URL}/old.deb -O {URL}/next.deb && dpkg --install old.deb", timeout=INSTALL_TIMEOUT)
+        start_muster(host)
+        host.write(CONFIG_FILE, f'{MESOS_CONFIG}[lb]\ndriver = "bpf"\n')
+        upgrade = host.run("dpkg", "--install", "/root/next.deb", timeout=INSTALL_TIMEOUT)
+        assert upgrade.returncode != 0 and "lb.driver" in upgrade.stderr
+        host.check_clients()
 
 
 def test_dnf_checks_both_signatures_and_upgrades(signer, repository, directory):
