@@ -219,6 +219,7 @@ std::vector<PreflightResult> advise_on_vip_firewall(const Config& config,
     const Endpoint vip{Prefix::parse(range)->last(), kAnyPort};
     const IpAddress other = rtnl::remote_address(vip.address.family());
     const std::string match = (vip.address.is_v4() ? "ip daddr " : "ip6 daddr ") + range;
+    // The interface names are placeholders, so that no rule for a real interface matches.
     firewall::Packet packet{other, vip.address, "a-bridge", {}, Protocol::tcp, kAnyPort.number()};
     if (driver == "ipvs") {  // it takes the packet in the input hook
       add_findings(PreflightResult::Level::advice,

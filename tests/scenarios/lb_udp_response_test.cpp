@@ -107,7 +107,6 @@ TEST_CASE("one client port gets responses from two VIPs of the same wildcard bac
     REQUIRE(::connect(client.fd(), reinterpret_cast<const sockaddr*>(&to), sizeof to) == 0);
     REQUIRE(::send(client.fd(), "?", 1, 0) == 1);
     CHECK(client.receive() == "dns");
-    if (on_ipvs()) return;  // IPVS does not translate ports
   }
 }
 

@@ -28,7 +28,7 @@ def backends(cluster, name):
              for backend in vip["backend"]] for node in cluster.nodes]
 
 
-def has_read_mesos(cluster, node):
+def can_publish(cluster, node):
     return cluster.get(node, "/v1/status")["gossip"]["role"] in ("publisher", "standby") and cluster.muster(node, "status", "--wait", "5").returncode == 0
 
 
@@ -37,7 +37,7 @@ def test_conflict_is_reported_and_the_older_declaration_applies(cluster):
     cluster.restart_daemons(1)
     wait_until(lambda: backends(cluster, "db") == [["10.66.0.1:5432"]] * 3, "all nodes serve the VIP")
     # These nodes save no state, so a publisher that restarts without a standby cannot know which declaration applied.
-    wait_until(lambda: any(has_read_mesos(cluster, node) for node in (1, 3)), "another node can publish")
+    wait_until(lambda: any(can_publish(cluster, node) for node in (1, 3)), "another node can publish")
     declare(cluster, 2, "db:5432")
     cluster.restart_daemons(2)
     wait_until(lambda: all(cluster.has_problem(node, "vips_declared", "db.external:5432", "10.66.0.1", "10.66.0.2") for node in cluster.nodes),
