@@ -37,9 +37,13 @@ Listing list_records(const ZoneSnapshot& zones, std::string_view part, std::size
     std::string name = wire_text(node.name());
     if (name.find(wanted) != std::string::npos) found.emplace_back(std::move(name), node);
   });
-  std::ranges::sort(found, {}, [](const auto& row) -> const std::string& { return row.first; });
+  // A heap orders only the names that fit into the limit.
+  const auto is_later = [](const auto& a, const auto& b) { return a.first > b.first; };
+  std::ranges::make_heap(found, is_later);
   Listing out;
-  for (const auto& [name, node] : found) {
+  for (; !found.empty(); found.pop_back()) {
+    std::ranges::pop_heap(found, is_later);
+    const auto& [name, node] = found.back();
     if (!add_node(node, name, limit, out.records)) {
       out.more = true;
       break;

@@ -51,4 +51,12 @@ TEST_CASE("a listing stops at its limit and says so") {
   CHECK(list_records(*zones, "", 0).more);
 }
 
+TEST_CASE("a limited listing is a prefix of the complete one") {
+  const auto zones = zones_with(20);
+  const auto all = list_records(*zones, "", 1'000'000).records;
+  const auto first = list_records(*zones, "", 10).records;
+  REQUIRE(first.size() == 10);
+  for (std::size_t i = 0; i < first.size(); ++i) CHECK(first[i].name == all.at(i).name);
+}
+
 TEST_SUITE_END();
