@@ -167,7 +167,9 @@ bool belongs_to_app(const AppPort& port, const ServedPort& served, const std::st
                     const std::string& prefix) {
   return port.app == app || port.app.starts_with(app + '@') ||
          std::ranges::any_of(served.instances, [&prefix](const edge::Instance& instance) {
-           return task_prefix(instance.task.task) == prefix;
+           // Parsing the ID of every instance would dominate the query.
+           const TaskId& id = instance.task.task;
+           return id.str().starts_with(prefix) && task_prefix(id) == prefix;
          });
 }
 
