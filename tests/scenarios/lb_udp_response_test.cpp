@@ -110,6 +110,40 @@ TEST_CASE("one client port gets responses from two VIPs of the same wildcard bac
   }
 }
 
+TEST_CASE("an open UDP flow gets responses while the only backend of its VIP is draining") {
+  MUSTER_NEEDS_NETNS();
+  if (on_ipvs()) return;  // IPVS moves the flows of a draining backend immediately
+  const Topology net;
+  const auto dns =
+      net.node.run([] { return std::make_unique<NameServer>(at("0.0.0.0:5353"), "dns"); });
+  Node node{net.node};
+  const Task server = task("1", {literal("11.9.0.1", 53, Protocol::udp)}, {"10.2.0.254:5353"});
+  node.add(server);
+  const Socket client = net.client.run([] { return Socket::udp_bound(at("10.1.0.2:40000")); });
+  const sockaddr_in to = socket_address(at("11.9.0.1:53"));
+  REQUIRE(::connect(client.fd(), reinterpret_cast<const sockaddr*>(&to), sizeof to) == 0);
+  const auto responds = [&client] {
+    return ::send(client.fd(), "?", 1, 0) == 1 && client.receive() == "dns";
+  };
+  REQUIRE(responds());
+
+  Task unhealthy = server;
+  unhealthy.health = Health::unhealthy;
+  node.apply(Node::delta_of({changed(server, unhealthy)}));
+  REQUIRE(net.node.shell("nft list set ip muster refused_udp").find("11.9.0.1") !=
+          std::string::npos);
+  CHECK(responds());
+
+  // A refused flow gets no response, and must not take up an entry.
+  net.node.shell("nft flush map ip muster udp_responses");
+  CHECK(net.node.run([] { return ask_udp(at("11.9.0.1:53")); }) != "dns");
+  CHECK(net.node.shell("nft list map ip muster udp_responses").find("elements") ==
+        std::string::npos);
+
+  net.node.shell("nft 'flush chain ip muster own_answers; delete chain ip muster own_answers'");
+  CHECK(eventually(responds));
+}
+
 TEST_CASE("the response to a direct request keeps its source address after a request to a VIP") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("the task must listen on its own address");
@@ -140,7 +174,7 @@ struct SmallMapWriter : lb::nft::VipTableWriter {
   SmallMapWriter(netlink::Writer& out, netlink::Socket& socket, std::uint32_t capacity)
       : VipTableWriter{out, socket, "small", Family::v4} {
     table("test");
-    udp_response_chains([this] { match_protocol(Protocol::udp); }, capacity);
+    udp_response_chains({[this] { match_protocol(Protocol::udp); }}, capacity);
     udp_response_hooks(0);
   }
 };

@@ -53,10 +53,10 @@ class GuardWriter : private nft::VipTableWriter {
     counting_refusal_chain("refuse");
     refused_chains();
     unserved_chains();
-    udp_response_chains([this] {
+    udp_response_chains({[this] {
       load_original_service(Protocol::udp);
       must_be_in(vips(Protocol::udp));
-    });
+    }});
     udp_response_hooks(kServedInput);
     bridge_chain();
     masquerade_chain();

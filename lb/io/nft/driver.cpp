@@ -276,19 +276,19 @@ void redeclare_optional_rules(netlink::Writer& out, netlink::Socket& socket,
   const auto read = nft::read_optional_rules(socket, options);
   const auto present = read ? *read : nft::OptionalRules{.outside = true, .udp = true};
   std::set<Vip> vips;
-  const auto add = [&](nft::Set set, Protocol protocol) {
-    (void)nft::dump_set(
-        socket, options.family, options.table, nft::set_name(set, protocol),
-        [&](const auto& dump) { nft::read_vips(dump, options.family, protocol, vips); });
+  const auto add = [&](Protocol protocol) {
+    for (const nft::Set set : {nft::Set::vips, nft::Set::refused}) {
+      (void)nft::dump_set(
+          socket, options.family, options.table, nft::set_name(set, protocol),
+          [&](const auto& dump) { nft::read_vips(dump, options.family, protocol, vips); });
+    }
   };
   if (!nft::dump_set(socket, options.family, options.table, nft::kOutsidePortsSet,
                      [](const auto&) {})) {
-    for (const Protocol protocol : kProtocols) {
-      for (const nft::Set set : {nft::Set::vips, nft::Set::refused}) add(set, protocol);
-    }
+    for (const Protocol protocol : kProtocols) add(protocol);
     for (const Vip& vip : vips) nft::write_outside_port(out, socket, options, vip);
   } else if (!present.udp) {
-    add(nft::Set::vips, Protocol::udp);  // another program may have deleted the hook
+    add(Protocol::udp);  // another program may have deleted the hook
   }
   const nft::OptionalRules needed = nft::rules_needed_by(options, vips);
   nft::write_optional_rules(out, socket, options,

@@ -1,3 +1,4 @@
+#include <array>
 #include <netinet/in.h>  // must precede the kernel's headers
 
 #include <linux/netfilter.h>
@@ -42,6 +43,16 @@ void FlowWriter::match_balanced_udp() {
   load_original_service(Protocol::udp);
   lookup(set_name(Set::vips, Protocol::udp), kReg);
   set_priority();
+}
+
+void FlowWriter::match_draining_udp() {
+  constexpr std::array<std::uint8_t, 2> kRefusalPort{};  // see reject_local_udp()
+  match_conntrack(NFT_CT_STATUS, IPS_DST_NAT);
+  match_protocol(Protocol::udp);
+  payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, kReg);
+  compare(NFT_CMP_NEQ, kRefusalPort);
+  load_original_service(Protocol::udp);
+  must_be_in(set_name(Set::refused, Protocol::udp));
 }
 
 /// Rejecting in the output hook makes send() fail with EPERM, and for IPv4 the kernel sends no ICMP

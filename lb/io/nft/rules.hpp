@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <initializer_list>
 
 #include "base/io/nft/table_writer.hpp"
 #include "lb/io/kernel/flow_timeouts.hpp"
@@ -39,8 +40,8 @@ class VipTableWriter : protected TableWriter {
   using TableWriter::TableWriter;
 
   /// Writes chains that give the responses of local UDP backends the source address that the
-  /// request was sent to. `match_vip` writes the match for VIP traffic.
-  void udp_response_chains(const std::function<void()>& match_vip,
+  /// request was sent to. Each of `vip_matches` writes the match for one kind of VIP traffic.
+  void udp_response_chains(std::initializer_list<std::function<void()>> vip_matches,
                            std::uint32_t capacity = kMaxUdpResponseEntries);
   /// Activates those chains. Requests reach them at `priority` in the input hook.
   void udp_response_hooks(std::int32_t priority);

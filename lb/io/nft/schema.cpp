@@ -65,7 +65,7 @@ class SchemaWriter : private FlowWriter {
     dnat_hook("output", NF_INET_LOCAL_OUT);
     if (options_.syn_failover) reject_local_udp("output");  // without timeouts it would pin flows
     masquerade_chain();
-    udp_response_chains([this] { match_balanced_udp(); });
+    udp_response_chains({[this] { match_balanced_udp(); }, [this] { match_draining_udp(); }});
     guard_chains();
     if (options_.syn_failover) retry_chain();
     filter_hook("guard_prerouting", NF_INET_PRE_ROUTING);

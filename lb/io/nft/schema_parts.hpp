@@ -32,6 +32,8 @@ class FlowWriter : protected VipTableWriter {
   void load_original_client(Protocol protocol);
   /// A datagram that was translated for the sake of one of our Vips.
   void match_balanced_udp();
+  /// Matches a datagram of an open flow to a VIP that refuses new flows.
+  void match_draining_udp();
   /// Rules at the end of the chain `output` that refuse what udp could not be balanced.
   void reject_local_udp(std::string_view output);
   void reject_local_udp_outside_range(std::string_view output);

@@ -32,7 +32,7 @@ constexpr std::uint32_t kMaxOverflowPorts = 256;
 /// differs from the DNAT target, conntrack does not match the response and the client drops it.
 /// These rules correct the source address before conntrack runs. Masquerading would also work, but
 /// would hide the client's address.
-void VipTableWriter::udp_response_chains(const std::function<void()>& match_vip,
+void VipTableWriter::udp_response_chains(std::initializer_list<std::function<void()>> vip_matches,
                                          std::uint32_t capacity) {
   const std::uint32_t request_destination = kKeyAddress + address_size() / 4;
   // The ports come first, because nft 1.0.6 cannot list a rule whose map key starts with an IPv6
@@ -64,12 +64,14 @@ void VipTableWriter::udp_response_chains(const std::function<void()>& match_vip,
     dynset(kOverflowSet, NFT_DYNSET_OP_UPDATE);
   });
   chain("udp_request");
-  rule("udp_request", [&] {
-    match_vip();
-    load_zero();  // otherwise nft omits the protocol from its listing
-    set_priority();
-    jump(NFT_GOTO, "record_udp");
-  });
+  for (const auto& match_vip : vip_matches) {
+    rule("udp_request", [&] {
+      match_vip();
+      load_zero();  // otherwise nft omits the protocol from its listing
+      set_priority();
+      jump(NFT_GOTO, "record_udp");
+    });
+  }
   // The response to a request without a VIP has the same key, and must keep its source address.
   rule("udp_request", [&] {
     load_request();
