@@ -1,33 +1,99 @@
-# MUSTER_FAST_BUILD shortens compile times with precompiled headers, and by compiling Asio once instead of in every
-# unit. Packages and benchmarks do not use it, because calls into a separately compiled Asio cannot be inlined.
+# MUSTER_FAST_BUILD shortens compile times. Packages and benchmarks do not use it, because it prevents inlining.
+#
+# - Each layer has a precompiled header, which contains the layers below it and instantiates their common templates.
+# - Clang compiles the inline functions of that header once, into a library, instead of into every unit.
+# - Asio is compiled once.
+# - Clones share the compiler cache, and a cache miss does not run the preprocessor twice.
 
-# Sets `result` to whether `target` links muster::base::io, directly or through other targets.
-function(_muster_uses_asio target result)
+# Sets `result` to the muster libraries that `target` links, directly or through other targets, and to `target` itself.
+function(_muster_linked_libraries target result)
   set(pending ${target})
   set(visited)
   while(pending)
     list(POP_FRONT pending current)
-    if(current MATCHES "^muster(::|_)base(::|_)io$")
-      set(${result} TRUE PARENT_SCOPE)
-      return()
-    endif()
-    if(current MATCHES "^muster" OR current STREQUAL target)
-      if(TARGET ${current} AND NOT current IN_LIST visited)
-        list(APPEND visited ${current})
-        get_property(libraries TARGET ${current} PROPERTY LINK_LIBRARIES)
-        list(APPEND pending ${libraries})
-      endif()
+    string(REPLACE "::" "_" current "${current}")
+    if((current MATCHES "^muster" OR current STREQUAL target) AND TARGET ${current} AND NOT current IN_LIST visited)
+      list(APPEND visited ${current})
+      get_property(libraries TARGET ${current} PROPERTY LINK_LIBRARIES)
+      list(APPEND pending ${libraries})
     endif()
   endwhile()
-  set(${result} FALSE PARENT_SCOPE)
+  set(${result} ${visited} PARENT_SCOPE)
 endfunction()
 
-# Lets clones share the cached objects that use Clang's precompiled header `target`, although it contains absolute paths.
-# Each clone compiles its own header. ccache hashes a constant .sum file in its place, which is safe because Clang's
-# preprocessor still reports the contents.
-function(_muster_share_clang_objects target)
+# Defines the library muster_pch_<layer>, which precompiles `header`.
+function(_muster_add_precompiled_header layer header)
+  set(target muster_pch_${layer})
+  file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/${target}.cpp CONTENT "")
+  add_library(${target} STATIC ${PROJECT_BINARY_DIR}/${target}.cpp)
+  set_target_properties(${target} PROPERTIES UNITY_BUILD OFF)
+  target_link_libraries(${target} PRIVATE muster_options)
+  # A relative name keeps the header identical in every clone, so that clones share the compiler cache.
+  target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR})
+  target_precompile_headers(${target} PRIVATE <${header}>)
+  if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+    return()
+  endif()
+
+  # Clang's header contains absolute paths, so each clone compiles its own. ccache hashes a constant .sum file in its
+  # place, which is safe because Clang lists the header's sources among the dependencies of each unit.
   set_target_properties(${target} PROPERTIES RULE_LAUNCH_COMPILE "${CMAKE_COMMAND} -E env")
-  file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/CMakeFiles/${target}.dir/cmake_pch.hxx.pch.sum CONTENT ${target})
+  if(MUSTER_MOLD)  # GNU ld would need the libraries in an order without cycles
+    target_compile_options(${target} PRIVATE -fpch-codegen "SHELL:-Xclang -building-pch-with-obj")
+    # The unused functions refer to libraries that a program may not link.
+    target_link_options(${target} INTERFACE LINKER:--gc-sections)
+    set(kind "with code")
+  endif()
+  file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/CMakeFiles/${target}.dir/cmake_pch.hxx.pch.sum CONTENT "${target} ${kind}")
+endfunction()
+
+function(_muster_use_precompiled_header target layer)
+  target_precompile_headers(${target} REUSE_FROM muster_pch_${layer})
+  # The library comes first. Otherwise the linker would take an inline function from any object that happens to define it.
+  get_property(libraries TARGET ${target} PROPERTY LINK_LIBRARIES)
+  target_link_libraries(${target} PRIVATE muster_pch_${layer})
+  set_property(TARGET ${target} PROPERTY LINK_LIBRARIES muster_pch_${layer} ${libraries})
+endfunction()
+
+# Replaces CMake's unity units of `target` with units that include the same sources by relative path. CMake writes
+# absolute paths, so its units differ between clones, and ccache would not recognize them.
+function(_muster_relocate_unity_units target)
+  get_target_property(is_unity ${target} UNITY_BUILD)
+  if(NOT is_unity)
+    return()
+  endif()
+  get_target_property(sources ${target} SOURCES)
+  get_target_property(source_directory ${target} SOURCE_DIR)
+  get_target_property(binary_directory ${target} BINARY_DIR)
+  list(FILTER sources INCLUDE REGEX "\\.cpp$")
+  set(groups)
+  set(count 0)
+  foreach(source ${sources})
+    cmake_path(ABSOLUTE_PATH source BASE_DIRECTORY ${source_directory} NORMALIZE)
+    foreach(property UNITY_GROUP SKIP_UNITY_BUILD_INCLUSION COMPILE_OPTIONS GENERATED)
+      get_source_file_property(${property} ${source} TARGET_DIRECTORY ${target} ${property})
+    endforeach()
+    if(SKIP_UNITY_BUILD_INCLUSION OR COMPILE_OPTIONS OR GENERATED)
+      continue()
+    endif()
+    if(UNITY_GROUP STREQUAL "NOTFOUND")
+      math(EXPR UNITY_GROUP "${count} / ${CMAKE_UNITY_BUILD_BATCH_SIZE}")
+      math(EXPR count "${count} + 1")
+    endif()
+    string(REPLACE "/" "_" group ${UNITY_GROUP})
+    list(APPEND groups ${group})
+    file(RELATIVE_PATH path ${PROJECT_SOURCE_DIR} ${source})
+    string(APPEND includes_${group} "#include \"${path}\"\n")
+    set_source_files_properties(${source} TARGET_DIRECTORY ${target} PROPERTIES HEADER_FILE_ONLY ON)
+  endforeach()
+  list(REMOVE_DUPLICATES groups)
+  foreach(group ${groups})
+    set(unit ${binary_directory}/Unity/${target}_${group}.cpp)
+    file(CONFIGURE OUTPUT ${unit} CONTENT "${includes_${group}}")
+    target_sources(${target} PRIVATE ${unit})
+  endforeach()
+  target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR})
+  set_target_properties(${target} PROPERTIES UNITY_BUILD OFF)
 endfunction()
 
 # Applies the fast build to the targets of all subdirectories. Call it after they are defined.
@@ -41,19 +107,12 @@ function(muster_enable_fast_build)
   set_target_properties(muster_compiled_once PROPERTIES UNITY_BUILD OFF)
   target_link_libraries(muster_compiled_once PUBLIC Boost::json spdlog::spdlog PRIVATE muster_options OpenSSL::SSL)
 
-  file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/empty.cpp CONTENT "")
-  foreach(kind standard io)
-    add_library(muster_pch_${kind} OBJECT ${PROJECT_BINARY_DIR}/empty.cpp)
-    target_link_libraries(muster_pch_${kind} PRIVATE muster_options)
-    # A relative name keeps the header identical in every clone, so that clones share the compiler cache.
-    target_include_directories(muster_pch_${kind} PRIVATE ${PROJECT_SOURCE_DIR})
-    target_precompile_headers(muster_pch_${kind} PRIVATE <cmake/fast_build/${kind}.hpp>)
-    if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-      _muster_share_clang_objects(muster_pch_${kind})
-    endif()
+  foreach(layer core io daemon)
+    _muster_add_precompiled_header(${layer} cmake/fast_build/${layer}.hpp)
   endforeach()
   # A precompiled header is only valid for units that have the same macro definitions.
   target_link_libraries(muster_pch_io PRIVATE muster_compiled_once)
+  target_link_libraries(muster_pch_daemon PRIVATE muster_compiled_once muster_version)
 
   get_property(directories DIRECTORY ${PROJECT_SOURCE_DIR} PROPERTY SUBDIRECTORIES)
   foreach(directory ${directories})
@@ -63,12 +122,20 @@ function(muster_enable_fast_build)
       if(NOT type MATCHES "^(STATIC_LIBRARY|EXECUTABLE)$")
         continue()
       endif()
-      _muster_uses_asio(${target} uses_asio)
-      if(uses_asio)
+      _muster_relocate_unity_units(${target})
+      _muster_linked_libraries(${target} libraries)
+      if(muster_base_io IN_LIST libraries)
         target_link_libraries(${target} PRIVATE muster_compiled_once)
-        target_precompile_headers(${target} REUSE_FROM muster_pch_io)
+      endif()
+      get_target_property(is_disabled ${target} DISABLE_PRECOMPILE_HEADERS)
+      if(is_disabled OR target MATCHES "^muster_version$|ipset$|^muster_ipset")  # too small to gain from it
+        continue()
+      elseif(muster_config IN_LIST libraries)
+        _muster_use_precompiled_header(${target} daemon)
+      elseif(muster_base_io IN_LIST libraries)
+        _muster_use_precompiled_header(${target} io)
       else()
-        target_precompile_headers(${target} REUSE_FROM muster_pch_standard)
+        _muster_use_precompiled_header(${target} core)
       endif()
     endforeach()
   endforeach()

@@ -82,12 +82,10 @@ find_program(CMAKE_CXX_COMPILER NAMES clang++-19 c++)
 project(sample CXX)
 include(cmake/MusterModule.cmake)
 include(cmake/FastBuild.cmake)
-add_library(muster_pch_sample OBJECT sample.cpp)
-target_link_libraries(muster_pch_sample PRIVATE muster_options)
-target_precompile_headers(muster_pch_sample PRIVATE <library.hpp>)
-_muster_share_clang_objects(muster_pch_sample)
+_muster_add_precompiled_header(sample library.hpp)
 muster_library(sample SOURCES sample.cpp)
-target_precompile_headers(muster_sample REUSE_FROM muster_pch_sample)
+_muster_relocate_unity_units(muster_sample)
+_muster_use_precompiled_header(muster_sample sample)
 """
 
     def setUp(self):
@@ -97,7 +95,7 @@ target_precompile_headers(muster_sample REUSE_FROM muster_pch_sample)
     def install_library(self, version):
         """Writes a system header with an old modification time, as a package manager does."""
         header = self.directory / "library.hpp"
-        header.write_text(f'#pragma once\ninline const char* version() {{ return "{version}"; }}\n')
+        header.write_text(f'#pragma once\n#define VERSION "{version}"\n')
         os.utime(header, (1e9, 1e9))
 
     def create_project(self, name):
@@ -105,7 +103,7 @@ target_precompile_headers(muster_sample REUSE_FROM muster_pch_sample)
         for subdirectory in ("cmake", "tools"):
             shutil.copytree(ROOT / subdirectory, project / subdirectory)
         shutil.copy(ROOT / "CMakePresets.json", project)
-        (project / "sample.cpp").write_text("const char* sample() { return version(); }\n")
+        (project / "sample.cpp").write_text("const char* sample() { return VERSION; }\n")
         (project / "CMakeLists.txt").write_text(self.CMAKE_LISTS)
         return project
 
@@ -144,7 +142,15 @@ target_precompile_headers(muster_sample REUSE_FROM muster_pch_sample)
         self.assert_builds(first)
         shutil.rmtree(first)
         self.assert_builds(second)
-        self.assertIn("preprocessed_cache_hit", (second / "ccache.log").read_text())
+        self.assertIn("direct_cache_hit", (second / "ccache.log").read_text())
+
+    def test_clone_with_another_precompiled_header_gets_its_own_objects(self):
+        first, second = self.create_project("first"), self.create_project("second")
+        for project in (first, second):
+            (project / "library.hpp").write_text(f'#pragma once\n#define VERSION "version-{project.name}"\n')
+            os.utime(project / "library.hpp", (1e9, 1e9))  # ccache does not cache a unit whose header is brand new
+            self.assert_builds(project)
+        self.assertIn(b"version-second", (second / "build/quick/libmuster_sample.a").read_bytes())
 
 
 class Sudo(unittest.TestCase):
