@@ -25,8 +25,11 @@ class Api:
                enter: Callable[[], contextlib.AbstractContextManager[Any]] = contextlib.nullcontext) -> "Api":
         """Returns a client that connects from this process, inside the context that `enter` returns."""
         def send(path: str) -> Response:
-            with enter():
-                return request(url + path)
+            try:
+                with enter():
+                    return request(url + path)
+            except ConnectionError as error:  # the daemon's cluster has stopped
+                return None, repr(error)
 
         return cls(name, send)
 

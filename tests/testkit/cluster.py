@@ -10,8 +10,10 @@ import tempfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
+from . import dev_control
 from .api import Api
 from .logs import watch_log
+from .netns import Namespace
 from .programs import BUILD, background, run
 from .skips import require_namespaces, require_programs
 from .text import mentions
@@ -147,10 +149,26 @@ class Cluster:
     # Observations
 
     def log(self, node: int) -> str:
-        return self.dev("logs", node, check=False).stdout
+        """Returns the log of all daemons that the node has run, or an empty string if there is none."""
+        with contextlib.suppress(OSError), dev_control.call(self.name, command="logs", which=str(node)) as (_, [log]):
+            with open(log, errors="replace", closefd=False) as file:
+                return file.read()
+        return ""
+
+    def listing(self) -> Json:
+        """Returns the output of `muster-dev ps --json`."""
+        with dev_control.call(self.name, command="ps") as (body, _):
+            return body
+
+    @contextlib.contextmanager
+    def entered(self, node: int) -> Iterator[None]:
+        """Moves the calling thread into the node's network namespace."""
+        with dev_control.call(self.name, command="exec", node=node, container=False) as (_, [_, network, _, _]):
+            with Namespace(f"/proc/self/fd/{network}").entered():
+                yield
 
     def api(self, node: int) -> Api:
-        return Api.with_curl(f"the daemon of node {node}", lambda *command: self.run(node, *command))
+        return Api.direct(name=f"the daemon of node {node}", enter=lambda: self.entered(node))
 
     def get(self, node: int, path: str) -> Any:
         return self.api(node).get(path)
@@ -174,7 +192,7 @@ class Cluster:
 
     def tasks(self, app_id: str) -> list[Json]:
         """Returns an app's tasks according to muster-dev, independently of any daemon."""
-        return [task for task in json.loads(self.dev("ps", "--json").stdout)["tasks"] if task["app"] == app_id]
+        return [task for task in self.listing()["tasks"] if task["app"] == app_id]
 
     def task_states(self, app_id: str) -> list[str]:
         return [task["state"] for task in self.tasks(app_id)]
