@@ -11,6 +11,9 @@ from .model import PUBLIC_PORT, SERVICES, App, Release
 
 Json = dict[str, Any]
 
+OVERLAY_NETWORK = "dcos"
+CONTAINER_PORT = 8000  # of the first port of a task on the overlay
+
 CHECKS = {"mesos": "MESOS_HTTP", "marathon": "HTTP", "command": "COMMAND", "readiness": "MESOS_HTTP"}
 
 
@@ -42,8 +45,9 @@ def exit_delay_file(directory: pathlib.Path, app: App) -> pathlib.Path:
 
 
 def command(directory: pathlib.Path, app: App, release: Release) -> str:
-    servers = [f"muster-dev serve --http $PORT{index} --linger 2 --health-file {health_file(directory, release)} "
-               f"--text '{app.service} {app.id} {release.number} {port}' &" for index, port in enumerate(release.ports)]
+    servers = [f"muster-dev serve --http {CONTAINER_PORT + index if release.is_on_overlay else f'$PORT{index}'} --linger 2 "
+               f"--health-file {health_file(directory, release)} --text '{app.service} {app.id} {release.number} {port}' &"
+               for index, port in enumerate(release.ports)]
     return f"trap : TERM; {' '.join(servers)} wait; wait; while [ -e {exit_delay_file(directory, app)} ]; do sleep 0.5; done"
 
 
@@ -59,16 +63,24 @@ def checks(directory: pathlib.Path, release: Release) -> Json:
     return {"healthChecks": [check], "readinessChecks": [readiness] if release.check == "readiness" else []}
 
 
+def networking(release: Release, ports: list[Json]) -> Json:
+    if not release.is_on_overlay:
+        return {"portDefinitions": [{"port": 0, **port} for port in ports]}
+    mappings = [{"containerPort": CONTAINER_PORT + index, **port} for index, port in enumerate(ports)]
+    return {"networks": [{"mode": "container", "name": OVERLAY_NETWORK}], "container": {"type": "MESOS", "portMappings": mappings}}
+
+
 def definition(directory: pathlib.Path, app: App) -> Json:
     """Returns the definition of the app's newest release."""
     release = app.pending_release or app.release
-    labels, ports = {"HAPROXY_GROUP": "external"}, []
+    labels = {"HAPROXY_GROUP": "external"}
+    ports: list[Json] = []
     for index, port in enumerate(release.ports):
         if port == PUBLIC_PORT:
             labels[f"HAPROXY_{index}_VHOST"] = host_name(app.service)
-            ports.append({"port": 0, "name": port, "labels": {"VIP_0": f"/{app.service}:80", "VIP_1": f"{vip_address(app.service)}:80"}})
+            ports.append({"name": port, "labels": {"VIP_0": f"/{app.service}:80", "VIP_1": f"{vip_address(app.service)}:80"}})
         else:
             labels[f"HAPROXY_{index}_ENABLED"] = "false"
-            ports.append({"port": 0, "name": port})
-    return {"id": app.id, "cmd": command(directory, app, release), "instances": app.instances, "labels": labels, "portDefinitions": ports,
+            ports.append({"name": port})
+    return {"id": app.id, "cmd": command(directory, app, release), "instances": app.instances, "labels": labels, **networking(release, ports),
             "backoffSeconds": 1, "backoffFactor": 1, "taskKillGracePeriodSeconds": 600, **checks(directory, release)}

@@ -5,6 +5,7 @@ import dataclasses
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import sys
@@ -24,7 +25,7 @@ from .model import EDGE_NODE, App, Placement, State
 
 Json = dict[str, Any]
 
-POLL_INTERVAL = 0.4  # seconds; each poll starts a process
+POLL_INTERVAL = 0.4  # seconds
 READY_TIMEOUT = 20   # seconds that an operator waits for a restarted daemon
 
 # Ends the HAProxy master that owns the node's socket. Its workers exit with it.
@@ -34,6 +35,8 @@ master = socket.socket(socket.AF_UNIX)
 if master.connect_ex("/run/muster-dev/master.sock") == 0:
     os.kill(struct.unpack("3i", master.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0], signal.SIGTERM)
 """
+
+SANITIZER_REPORT = re.compile(r"^SUMMARY: \w+Sanitizer: .*", re.MULTILINE)
 
 # Removes what a reboot removes from the kernel. Protocol 109 marks muster's routes.
 RESET_KERNEL = "nft flush ruleset; conntrack -F; ip route flush table all proto 109; ip neighbour flush all"
@@ -103,7 +106,7 @@ class Driver:
     # Observations
 
     def _listing(self) -> Json:
-        return dict(json.loads(self._cluster.dev("ps", "--json").stdout))
+        return self._cluster.listing()
 
     def _daemon(self, node: int) -> Json:
         return dict(self._listing()["nodes"][node - 1])
@@ -131,9 +134,10 @@ class Driver:
         return {app.id: frozenset(node_of(task) for task in tasks if task["app"] == app.id) for app in state.apps}
 
     def crashed_daemons(self, state: State) -> dict[int, str]:
-        """Returns how each daemon ended that should be running."""
+        """Returns how each daemon ended that should be running. A sanitizer's report counts too, even from a daemon that was stopping."""
         daemons = dict(zip(self._layout.nodes, self._listing()["nodes"]))
-        return {node: daemon["muster"] for node, daemon in daemons.items() if state.has_daemon(node) and not daemon["pid"]}
+        crashes = {node: daemon["muster"] for node, daemon in daemons.items() if state.has_daemon(node) and not daemon["pid"]}
+        return crashes | {node: report[0] for node in daemons if (report := SANITIZER_REPORT.search(self._cluster.log(node)))}
 
     def problems(self, node: int) -> frozenset[str]:
         """Returns the kinds of problem that a daemon reports. They explain a failure, but never decide whether there is one."""

@@ -6,12 +6,15 @@ import secrets
 
 from testkit.programs import run
 
+from .definitions import OVERLAY_NETWORK
 from .marathon import MARATHON_PORT, MASTER_ADDRESS, STANDBY_ADDRESS
 from .model import EDGE_NODE, Layout
 
 # muster-dev gives all nodes one binary and one role. It runs this script instead, which finds the node's own files.
+# The link makes muster-dev's calls of the CNI plugin use the daemon's state directory.
 LAUNCHER = """#!/bin/sh
 read -r node </proc/sys/kernel/hostname
+ln -sfn "{directory}/$node/state/network" /run/muster-dev/state/network
 exec "{directory}/$node/muster" agent --config "{directory}/$node/muster.toml"
 """
 
@@ -33,6 +36,7 @@ class Installation:
         self.launcher = directory / "muster"
         self.launcher.write_text(LAUNCHER.format(directory=directory))
         self.launcher.chmod(0o755)
+        (directory / "muster-cni").symlink_to(binary.with_name("muster-cni"))  # muster-dev looks for it next to the daemon
         write_secret(directory / "gossip.key", secrets.token_hex(32))
         signing_keys = {node: run(binary, "keys", "new", check=True).stdout for node in layout.observers}
         publishers = [run(binary, "keys", "public", input=key, check=True).stdout.strip() for key in signing_keys.values()]
@@ -75,4 +79,6 @@ class Installation:
         if node == EDGE_NODE:  # the paths at which muster-dev runs HAProxy
             sections["edge"] = {"groups": ["external"], "directory": "/run/muster-dev/edge", "sockets": "/run/muster-dev",
                                 "certificates": "/run/muster-dev/certs", "additions": "/run/muster-dev/edge.d"}
+        if self._layout.has_overlay:
+            sections[f"network.{OVERLAY_NETWORK}"] = {"subnet": "9.0.0.0/16", "allow_from": list(masters)}
         return sections

@@ -29,6 +29,7 @@ class Layout:
     """The roles of docs/guides/production.md. The workers have no access to Mesos, and are the majority."""
 
     observer_count: int
+    has_overlay: bool = False  # the service `shop` runs on an overlay network
 
     @property
     def nodes(self) -> range:
@@ -48,6 +49,7 @@ class Release:
     number: int  # unique in a sequence
     ports: tuple[str, ...] = (PUBLIC_PORT,)
     check: str = "mesos"
+    is_on_overlay: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -106,7 +108,8 @@ class Expectation:
 
 
 def initial_state(layout: Layout) -> State:
-    return State(layout, (App("/shop-blue", "shop", Release(1)), App("/api-blue", "api", Release(2, check="marathon"))))
+    return State(layout, (App("/shop-blue", "shop", Release(1, is_on_overlay=layout.has_overlay)),
+                          App("/api-blue", "api", Release(2, check="marathon"))))
 
 
 def probes(state: State) -> list[Probe]:

@@ -50,9 +50,9 @@ class Sequence:
         return Sequence(self.layout, tuple(one for one in self.operations if not KINDS[one.name].needs_baseline))
 
 
-def parse(text: str, observers: int = 1) -> Sequence:
+def parse(text: str, observers: int = 1, overlay: bool = False) -> Sequence:
     """Reads operations such as "deploy:shop reboot:2". Raises ValueError if one is unknown or not applicable."""
-    layout = Layout(observers)
+    layout = Layout(observers, overlay)
     known = {str(operation): operation for name in KINDS for operation in variants(name, layout)}
     for word in text.split():
         if word not in known:

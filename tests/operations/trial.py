@@ -93,4 +93,5 @@ class Trial:
     def _replay_command(self, sequence: Sequence) -> str:
         baseline = ["--baseline", str(self._settings.baseline)] if self._settings.baseline else []
         return shlex.join(["sudo", "tests/operations/run", "--candidate", str(self._settings.candidate), *baseline,
+                           *(["--overlay"] if sequence.layout.has_overlay else []),
                            "--observers", str(sequence.layout.observer_count), "--operations", str(sequence)])
