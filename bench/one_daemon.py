@@ -15,7 +15,7 @@ from testkit.web import fetch
 
 HTTP = "http://127.0.0.1:61421"
 READY = "/readyz"
-LAST_RELEASE = "51fd326d"
+LAST_RELEASE = "bd651326"  # 0.5.0
 
 
 def released_program(release: str) -> pathlib.Path | None:

@@ -46,7 +46,7 @@ COMPARISONS = [
     Comparison("ingress", workloads.ingress_requests, 40, {"request": ("CPU per request", "µs")}),
     Comparison("cni", workloads.plugin, 20, {"add": ("attaching a container", "ms"), "del": ("detaching a container", "ms")}),
     Comparison("cni-flows", functools.partial(workloads.plugin, udp_flows=200_000), 2,
-               {"del": ("detaching a container with 200,000 UDP flows", "ms")}, release="51fd326d", target=2),
+               {"del": ("detaching a container with 200,000 UDP flows", "ms")}, target=2),
     Comparison("direct", functools.partial(workloads.overlay, path="direct"), 20, {"latency": ("round trip on direct routes", "µs")},
                release="92fc5741", target=0.92),
     Comparison("tunnel", functools.partial(workloads.overlay, path="tunnel"), 20, traffic_figures("through the tunnel")),

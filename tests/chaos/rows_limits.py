@@ -394,6 +394,6 @@ def upgrade_one_from(r, old):
         r.room.before(1, "")
         r.room.restart(1)
         r.until("the current release is ready", lambda: not r.room.wrong())
-    if old.parent.name in ("51fd326d", "92fc5741"):
+    if old.parent.name in ("51fd326d", "92fc5741", "bd651326"):
         r.hold("the upgrade kept the table with its counters and affinity", tables[0] == tables[1], tables)
     nothing_failed_but(r, seen, 1)

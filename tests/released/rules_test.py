@@ -42,7 +42,7 @@ def table_handle():
     return re.search(r"table ip muster \{ # handle (\d+)", sh("nft -a list table ip muster"))[1]
 
 
-@pytest.mark.parametrize("release", ["51fd326d", "92fc5741"])
+@pytest.mark.parametrize("release", ["51fd326d", "92fc5741", "bd651326"])
 def test_connections_to_vips_survive_an_upgrade_and_a_rollback(directory, release):
     released = require_release(release) / "muster"
     require_programs("nft")
@@ -53,7 +53,8 @@ def test_connections_to_vips_survive_an_upgrade_and_a_rollback(directory, releas
             node.command[0] = str(program)
             node.start(CONFIG)
             node.wait_until(lambda: node.get("/v1/status")["lb"]["backends"] == len(VIPS), "the daemon serves both VIPs")
-            node.wait_until(lambda: ("outside_ports" in sh("nft list table ip muster")) == (program == MUSTER), "the daemon has written its rules")
+            has_new_set = program == MUSTER or release == "bd651326"
+            node.wait_until(lambda: ("outside_ports" in sh("nft list table ip muster")) == has_new_set, "the daemon has written its rules")
 
         sh("ip route add default dev eth0")
         listener = stack.enter_context(socket.create_server(BACKEND))

@@ -59,7 +59,7 @@ def new_connections():
     assert errors == []
 
 
-@pytest.mark.parametrize("release", ["3a66c00", "54002c6", "51fd326d", "92fc5741"])
+@pytest.mark.parametrize("release", ["3a66c00", "54002c6", "51fd326d", "92fc5741", "bd651326"])
 def test_connections_survive_an_upgrade_and_a_rollback(directory, release):
     released = require_release(release) / "muster"
     require_programs("nft")

@@ -235,7 +235,7 @@ def test_search_domains_and_options_come_from_the_node_unless_configured(node, r
 
 # Compatibility
 
-@pytest.mark.parametrize("commit", ["54002c6", "51fd326d", "92fc5741"])
+@pytest.mark.parametrize("commit", ["54002c6", "51fd326d", "92fc5741", "bd651326"])
 def test_previous_release_shares_files_and_tables_with_this_one(node, commit):
     """Each version rebuilds the other's tables with all host ports, and deletes the other's containers."""
     released = require_release(commit) / "muster-cni"

@@ -96,7 +96,7 @@ def test_disabled_ipv6_is_reported_and_ipv4_keeps_working(overlay):
     node.wait_for_no_problems()
 
 
-@pytest.mark.parametrize("commit", ["54002c6", "51fd326d", "92fc5741"])
+@pytest.mark.parametrize("commit", ["54002c6", "51fd326d", "92fc5741", "bd651326"])
 def test_containers_survive_a_rolling_upgrade_and_rollback(commit):
     release = require_release(commit)
     require_ipv6()
