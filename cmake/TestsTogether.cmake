@@ -7,22 +7,29 @@
 #
 # This fails if names in an inner namespace hide those of an outer one, so a source that opens a namespace three levels
 # deep is compiled separately. So is a source whose SKIP_UNITY_BUILD_INCLUSION property is set before muster_test().
+# Sources without test cases are not wrapped. They come last in their unit, where their names cannot affect the tests.
 function(tests_together variable name)
   set(apart)
   set(together)
+  set(helpers)
   foreach(source ${ARGN})
     get_source_file_property(alone ${source} SKIP_UNITY_BUILD_INCLUSION)
     file(STRINGS ${source} deep REGEX "^namespace [a-z_]+::[a-z_]+::" LIMIT_COUNT 1)
-    if(source MATCHES "_test\\.cpp$" AND NOT alone AND NOT deep)
-      list(APPEND together ${source})
-    else()
+    if(alone OR IS_ABSOLUTE ${source})
       list(APPEND apart ${source})
+    elseif(NOT source MATCHES "_test\\.cpp$")
+      list(APPEND helpers ${source})
+    elseif(deep)
+      list(APPEND apart ${source})
+    else()
+      list(APPEND together ${source})
     endif()
   endforeach()
+  list(APPEND together ${helpers})
 
   set(unit 0)
   while(together)
-    list(SUBLIST together 0 8 part)  # leaves enough units for two compilers, which need about 0.7 GB each
+    list(SUBLIST together 0 ${CMAKE_UNITY_BUILD_BATCH_SIZE} part)
     list(REMOVE_ITEM together ${part})
     _tests_unit(${name}_${unit} ${part})
     list(APPEND apart ${CMAKE_CURRENT_BINARY_DIR}/Unity/${name}_${unit}.cpp)
@@ -40,6 +47,10 @@ function(_tests_unit unit)
     get_filename_component(folder ${source} DIRECTORY)
     set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${source})  # its includes may change
     file(RELATIVE_PATH path ${PROJECT_SOURCE_DIR} ${source})
+    if(NOT source MATCHES "_test\\.cpp$")
+      string(APPEND bodies "#include \"${path}\"\n")
+      continue()
+    endif()
 
     file(STRINGS ${source} includes REGEX "^#include ")
     foreach(include ${includes})

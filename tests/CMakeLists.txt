@@ -2,8 +2,9 @@
 #
 # Further labels:
 #   unit, sim, scenario, e2e, fuzz       the kind of test
-#   asan, threads                        tests/stage also runs the test under ASan and UBSan, or under TSan
-#   timing, bpf, vm, docker, page, alerts, long  tests/run leaves the test to tests/stage, like those of the area hosts
+#   parsers, threads                     CI also runs the test under ASan and UBSan; with `threads`, also under TSan
+#   timing, bpf, vm, docker, page, alerts, extended, lint, long
+#                                        tests/run leaves the test to tests/stage, like those of the area hosts
 #
 # A test skips by printing "SKIPPED: reason" and exiting with status 77 before its first check.
 set(areas base mesos marathon gossip cluster lb dns edge network metrics dev api daemon cli package hosts released kernels chaos operations cost)
@@ -24,14 +25,15 @@ add_library(muster_histories STATIC support/histories.cpp)
 target_link_libraries(muster_histories PUBLIC muster_test_main Boost::json PRIVATE ZLIB::ZLIB)
 
 add_custom_target(threaded_tests)
-add_custom_target(sanitizer_tests)
-add_dependencies(sanitizer_tests programs)
+add_custom_target(parser_tests)
+add_custom_target(e2e_programs)  # everything that the tests with the label e2e run
+add_dependencies(e2e_programs programs)
 
-# muster_test(<name> LABEL <unit|sim|scenario> [THREADS] SOURCES <cpp>... DEPENDS <target>...)
+# muster_test(<name> LABEL <unit|sim|scenario> [PARSERS] [THREADS] SOURCES <cpp>... DEPENDS <target>...)
 #
-# Builds a doctest program and registers each of its test cases. THREADS also runs them under TSan.
+# Builds a doctest program and registers each of its test cases. PARSERS and THREADS add the labels of those names.
 function(muster_test name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "THREADS" "LABEL" "SOURCES;DEPENDS")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "PARSERS;THREADS" "LABEL" "SOURCES;DEPENDS")
   foreach(source ${arg_SOURCES})  # CMake would split such a name in two, and neither half would run
     file(STRINGS ${source} bad REGEX "TEST_CASE\\(\"[^\"]*;")
     if(bad)
@@ -48,9 +50,10 @@ function(muster_test name)
   set(properties LABELS ${area} LABELS ${arg_LABEL} TIMEOUT 300 SKIP_RETURN_CODE 77)
   if(arg_LABEL STREQUAL sim)
     list(APPEND properties PROCESSORS 4)  # one whole core; see test_slots in common.sh
-  else()
-    list(APPEND properties LABELS asan)
-    add_dependencies(sanitizer_tests ${name})
+  endif()
+  if(arg_PARSERS)
+    list(APPEND properties LABELS parsers)
+    add_dependencies(parser_tests ${name})
   endif()
   if(arg_THREADS)
     list(APPEND properties LABELS threads)
@@ -130,9 +133,9 @@ function(muster_fuzzer name)
     add_dependencies(fuzzers ${name})
   else()
     target_link_libraries(${name} PRIVATE muster_fuzz_replay)
-    add_dependencies(sanitizer_tests ${name})
+    add_dependencies(parser_tests ${name})
     add_test(NAME "fuzz corpus: ${name}" COMMAND ${name} ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${name})
-    set_tests_properties("fuzz corpus: ${name}" PROPERTIES LABELS "${area};fuzz;asan" TIMEOUT 120)
+    set_tests_properties("fuzz corpus: ${name}" PROPERTIES LABELS "${area};fuzz;parsers" TIMEOUT 120)
   endif()
 endfunction()
 

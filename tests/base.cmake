@@ -9,7 +9,7 @@ if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
   # When it optimizes, GCC 12 reports an impossible overflow in std::string's move constructor for long constant strings.
   target_compile_options(base_test PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread>)
 endif()
-muster_test(http_client_test LABEL unit SOURCES unit/base/http_client_test.cpp DEPENDS muster::base::http muster::metrics::gzip)
+muster_test(http_client_test LABEL unit PARSERS SOURCES unit/base/http_client_test.cpp DEPENDS muster::base::http muster::metrics::gzip)
 
 muster_script_test("layers: includes follow the architecture" LABELS unit COMMAND ../tools/check_layers.py ${PROJECT_SOURCE_DIR})
 muster_pytest("testkit: the API client fails if the daemon does not respond" e2e/api/testkit_api_test.py)

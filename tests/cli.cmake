@@ -1,11 +1,11 @@
 muster_test(cli_test LABEL unit
   SOURCES unit/cli/cli_test.cpp unit/cli/compare_test.cpp unit/cli/docker_files_test.cpp unit/cli/import_marathon_lb_test.cpp unit/cli/network_docker_test.cpp unit/cli/network_install_test.cpp unit/cli/redact_test.cpp unit/cli/resolv_test.cpp unit/cli/trace_url_test.cpp
+    unit/cli/connection_rate_test.cpp
   DEPENDS muster::cli)
-muster_test(cli_rate_test LABEL unit SOURCES unit/cli/connection_rate_test.cpp DEPENDS muster::cli)
 muster_fuzzer(docker_files_fuzz muster::cli)
 
-muster_pytest("cli: help, options and output against a stub daemon" e2e/cli/cli_usage_test.py LABELS unit asan TIMEOUT 120)
-muster_pytest("cli: commands, metrics and the manual's examples on a cluster" e2e/cli/client_test.py LABELS e2e asan TIMEOUT 500)
+muster_pytest("cli: help, options and output against a stub daemon" e2e/cli/cli_usage_test.py LABELS unit TIMEOUT 120)
+muster_pytest("cli: commands, metrics and the manual's examples on a cluster" e2e/cli/client_test.py TIMEOUT 500)
 muster_pytest("cli: responses, command output and metrics match their recordings" e2e/api/recorded_output_test.py TIMEOUT 500)
 muster_pytest("runbook: the first command of each section shows the cause" e2e/docs/runbook_test.py)
-muster_pytest("manual: the sample output matches a cluster" e2e/docs/manual_test.py TIMEOUT 900)
+muster_pytest("manual: the sample output matches a cluster" e2e/docs/manual_test.py LABELS e2e extended TIMEOUT 900)

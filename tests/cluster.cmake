@@ -5,15 +5,14 @@ muster_test(cluster_test LABEL unit
     unit/cluster/cluster_property_test.cpp unit/cluster/election_test.cpp unit/cluster/external_test.cpp
     unit/cluster/liveness_test.cpp unit/cluster/replication_test.cpp unit/cluster/unseen_test.cpp
     unit/cluster/subnets_test.cpp unit/cluster/watch_test.cpp
+    unit/cluster/drain_test.cpp unit/cluster/start_times_test.cpp unit/cluster/succession_test.cpp
+    unit/cluster/unwanted_tasks_test.cpp
+    unit/cluster/provenance_test.cpp
+    unit/cluster/task_gate_test.cpp
   DEPENDS muster::cluster::core)
 
-muster_test(cluster_exclusions_test LABEL unit
-  SOURCES unit/cluster/drain_test.cpp unit/cluster/start_times_test.cpp unit/cluster/succession_test.cpp
-    unit/cluster/unwanted_tasks_test.cpp
-  DEPENDS muster::cluster::core)
 muster_pytest("stateful apps: a replaced instance does not come back" e2e/cluster/stateful_test.py TIMED)
 muster_pytest("task identity: other schedulers, and tasks that Marathon no longer wants" e2e/cluster/task_identity_test.py)
-muster_test(cluster_provenance_test LABEL unit SOURCES unit/cluster/provenance_test.cpp DEPENDS muster::cluster::core)
 muster_pytest("provenance: old state and other clusters do not spread" e2e/cluster/provenance_test.py TIMEOUT 600)
 muster_pytest("drain: a drained task gets no connections on any node" e2e/cluster/drain_test.py)
 
@@ -38,4 +37,3 @@ target_link_libraries(cluster_bench PRIVATE muster_options muster::allocator mus
 add_executable(restart_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/restart_bench.cpp)
 target_link_libraries(restart_bench PRIVATE muster_options muster::allocator muster::cluster::core
   muster::dns::core muster::lb::core)
-muster_test(cluster_task_gate_test LABEL unit SOURCES unit/cluster/task_gate_test.cpp DEPENDS muster::cluster::core)

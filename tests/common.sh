@@ -6,10 +6,13 @@
 step() { printf '\n[%4ds] %s\n' "$SECONDS" "$*"; }
 
 # Tests with one of these labels need more time or more software than tests/run has. tests/stage runs them.
-STAGE_LABELS='^(timing|bpf|vm|hosts|docker|page|alerts|long)$'
+STAGE_LABELS='^(timing|bpf|vm|hosts|docker|page|alerts|extended|lint|long)$'
 
 # Most tests wait more than they compute, so four run on each core. CPU-bound tests claim several of these slots.
 test_slots() { echo $((4 * $(tools/jobs))); }
+
+# End-to-end tests wait even more.
+e2e_slots() { echo $((6 * $(tools/jobs))); }
 
 # run_tests STAGE PRESET [CTEST-ARGUMENT...]. A proxy cannot reach into the tests' network namespaces.
 run_tests() {

@@ -2,7 +2,7 @@
 muster_pytest("cost: rules evaluated per packet" cost/rules_test.py)
 
 if(NOT MUSTER_SANITIZE)  # valgrind cannot run such programs
-  add_executable(cost_workloads cost/workloads.cpp)
+  add_executable(cost_workloads EXCLUDE_FROM_ALL cost/workloads.cpp)
   target_link_libraries(cost_workloads PRIVATE muster_options muster::cluster::core muster::dns::core muster::lb::core)
-  muster_pytest("cost: instructions per DNS query and per task update" cost/instructions_test.py LABELS unit TIMEOUT 900)
+  muster_pytest("cost: instructions per DNS query and per task update" cost/instructions_test.py LABELS unit extended TIMEOUT 900)
 endif()

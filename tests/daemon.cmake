@@ -1,4 +1,4 @@
-muster_test(config_test LABEL unit
+muster_test(config_test LABEL unit PARSERS
   SOURCES unit/config/config_test.cpp unit/config/keys_test.cpp unit/config/own_address_test.cpp unit/config/parsing_test.cpp
     unit/config/fragments_test.cpp unit/config/recorded_test.cpp
   DEPENDS muster::config muster_test_netns)
@@ -13,25 +13,19 @@ muster_test(daemon_test LABEL unit
     unit/daemon/identity_test.cpp unit/daemon/zone_cache_test.cpp unit/daemon/name_queue_test.cpp
     unit/daemon/publishers_test.cpp
     unit/daemon/saver_test.cpp
-  DEPENDS muster::daemon muster_test_netns)
-muster_test(daemon_health_test LABEL unit
-  SOURCES unit/daemon/health_test.cpp unit/daemon/policy_test.cpp unit/daemon/self_test_results_test.cpp
+    unit/daemon/health_test.cpp unit/daemon/policy_test.cpp unit/daemon/self_test_results_test.cpp
     unit/daemon/policy_history_test.cpp unit/daemon/task_policy_test.cpp unit/daemon/gossip_wait_test.cpp
-  DEPENDS muster::daemon)
-muster_test(daemon_listings_test LABEL unit
-  SOURCES unit/daemon/app_health_test.cpp unit/daemon/calls_test.cpp unit/daemon/diagnosis_test.cpp
+    unit/daemon/app_health_test.cpp unit/daemon/calls_test.cpp unit/daemon/diagnosis_test.cpp
     unit/daemon/listings_test.cpp unit/daemon/vip_feed_test.cpp
-  DEPENDS muster::daemon muster::cli)
+    unit/daemon/limits_page_test.cpp
+  DEPENDS muster::daemon muster_test_netns muster::cli muster::lb::io muster::marathon::io muster::mesos::io muster::metrics)
 muster_test(daemon_queries_test LABEL unit
   SOURCES unit/daemon/app_directory_test.cpp unit/daemon/connection_sums_test.cpp unit/daemon/failed_checks_test.cpp
     unit/daemon/blocking_queries_test.cpp unit/daemon/rollout_test.cpp
   DEPENDS muster::daemon)
-muster_test(limits_page_test LABEL unit
-  SOURCES unit/daemon/limits_page_test.cpp
-  DEPENDS muster::daemon muster::lb::io muster::marathon::io muster::mesos::io muster::metrics)
 
-muster_pytest("daemon: missing state, reloads and check-config" e2e/daemon/daemon_test.py LABELS e2e asan)
-muster_pytest("daemon: an address that arrives late or changes needs no manual restart" e2e/daemon/node_address_test.py LABELS e2e asan)
+muster_pytest("daemon: missing state, reloads and check-config" e2e/daemon/daemon_test.py)
+muster_pytest("daemon: an address that arrives late or changes needs no manual restart" e2e/daemon/node_address_test.py)
 muster_pytest("daemon: an invalid file is reported" e2e/daemon/invalid_config_test.py)
 muster_pytest("daemon: an expired client certificate is reported" e2e/daemon/client_certificates_test.py TIMEOUT 120)
 muster_pytest("daemon: the startup log reports version, driver, addresses and readiness" e2e/daemon/startup_log_test.py TIMEOUT 120)

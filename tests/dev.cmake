@@ -3,11 +3,8 @@ muster_test(dev_test LABEL unit
     unit/dev/health_probe_test.cpp unit/dev/http_server_test.cpp unit/dev/load_test.cpp unit/dev/marathon_contract_test.cpp unit/dev/marathon_test.cpp unit/dev/master_test.cpp
     unit/dev/merge_toml_test.cpp unit/dev/overlay_networks_test.cpp unit/dev/task_plan_test.cpp
     unit/dev/app_validation_test.cpp unit/dev/recorded_definitions_test.cpp unit/dev/task_group_test.cpp
-  DEPENDS muster::dev::io muster_histories)
-
-muster_test(dev_deployment_test LABEL unit
-  SOURCES unit/dev/marathon_deployment_test.cpp unit/dev/marathon_history_test.cpp unit/dev/marathon_replay.cpp
-  DEPENDS muster::dev::core muster_histories)
+    unit/dev/marathon_deployment_test.cpp unit/dev/marathon_history_test.cpp unit/dev/marathon_replay.cpp
+  DEPENDS muster::dev::io muster_histories muster::dev::core)
 
 # Whole clusters of muster-dev, with a stand-in for muster.
 function(muster_dev_case case name)

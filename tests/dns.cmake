@@ -1,4 +1,4 @@
-muster_test(dns_core_test LABEL unit
+muster_test(dns_core_test LABEL unit PARSERS
   SOURCES unit/dns/answer_test.cpp unit/dns/cache_test.cpp unit/dns/catalog_test.cpp unit/dns/compliance_test.cpp
     unit/dns/forwarder_edns_test.cpp unit/dns/forwarder_order_test.cpp unit/dns/forwarder_test.cpp unit/dns/forwarder_upstreams_test.cpp unit/dns/guard_test.cpp unit/dns/listing_test.cpp unit/dns/mesos_dns_api_test.cpp
     unit/dns/mesos_names_test.cpp unit/dns/name_test.cpp unit/dns/names_file_test.cpp unit/dns/settings_test.cpp unit/dns/transfer_test.cpp
@@ -33,6 +33,7 @@ foreach(program server load)
   target_include_directories(dns_bench_${program} PRIVATE ${PROJECT_SOURCE_DIR})
   target_link_libraries(dns_bench_${program} PRIVATE muster::dns::io muster_options)
 endforeach()
+add_dependencies(e2e_programs dns_bench_server)
 set_target_properties(dns_bench_load PROPERTIES EXCLUDE_FROM_ALL ON)
 muster_script_test("dns: dig, kdig and dnspython accept the responses" TIMEOUT 120
   COMMAND unit/dns/real_clients.py $<TARGET_FILE:dns_bench_server>)

@@ -1,5 +1,5 @@
 find_package(OpenSSL REQUIRED)
-muster_test(edge_core_test LABEL unit
+muster_test(edge_core_test LABEL unit PARSERS
   SOURCES unit/edge/runtime_responses_test.cpp unit/edge/apps_test.cpp unit/edge/compare_test.cpp unit/edge/haproxy_test.cpp
     unit/edge/proxy_test.cpp unit/edge/permissions_test.cpp unit/edge/validation_test.cpp unit/edge/routes_property_test.cpp unit/edge/routes_test.cpp unit/edge/rules_test.cpp
     unit/edge/templates_test.cpp unit/edge/grouping_test.cpp unit/edge/recipes_test.cpp unit/edge/route_sharing_test.cpp
@@ -14,12 +14,11 @@ muster_test(edge_io_test LABEL unit
 muster_fuzzer(edge_labels_fuzz muster::edge::core)
 muster_fuzzer(edge_old_config_fuzz muster::edge::core)
 
-muster_pytest("edge: no request through HAProxy fails while apps change" e2e/edge/edge_test.py LABELS e2e asan TIMEOUT 500)
+muster_pytest("edge: no request through HAProxy fails while apps change" e2e/edge/edge_test.py TIMEOUT 500)
 muster_pytest("edge: TLS, ACME challenges, and the comparison with marathon-lb" e2e/edge/edge_tls_test.py)
 muster_pytest("edge: retries, marathon-lb recipes, gRPC, TLS passthrough and canaries work in HAProxy" e2e/edge/edge_labels_test.py
   TIMEOUT 400)
-muster_pytest("edge: valid certificates are served in every format, and invalid ones are reported" e2e/edge/certificates_test.py
-  LABELS e2e asan TIMEOUT 200)
+muster_pytest("edge: valid certificates are served in every format, and invalid ones are reported" e2e/edge/certificates_test.py TIMEOUT 200)
 muster_pytest("edge: only a GET is repeated, and HAProxy's file descriptors are capped" e2e/edge/edge_haproxy_test.py SELECT "not upgrade")
 muster_pytest("edge: routes belong to apps, and the operator's rules apply to all of them" e2e/edge/edge_ownership_test.py)
 muster_pytest("edge: unreachable instances, counters of reused backends, and traces of rejected requests" e2e/edge/edge_routing_test.py)

@@ -4,7 +4,7 @@ target_link_libraries(muster_gossip_sim PUBLIC muster::gossip::core muster_optio
 target_include_directories(muster_gossip_sim PUBLIC ${PROJECT_SOURCE_DIR})
 muster_always_optimize(muster_gossip_sim)
 
-muster_test(gossip_test LABEL unit
+muster_test(gossip_test LABEL unit PARSERS
   SOURCES unit/gossip/codec_test.cpp unit/gossip/key_rings_test.cpp unit/gossip/link_test.cpp unit/gossip/shard_store_test.cpp
   DEPENDS muster_gossip_sim)
 muster_test(gossip_sign_test LABEL unit
@@ -20,8 +20,7 @@ muster_fuzzer(gossip_message_fuzz muster::gossip::core)
 muster_fuzzer(gossip_sync_fuzz muster::gossip::core)
 muster_fuzzer(gossip_link_fuzz muster_gossip_sim)
 
-muster_pytest("gossip: node failures, publisher takeovers and a node with the wrong key" e2e/cluster/gossip_test.py
-  LABELS e2e asan TIMEOUT 500)
+muster_pytest("gossip: node failures, publisher takeovers and a node with the wrong key" e2e/cluster/gossip_test.py TIMEOUT 500)
 muster_pytest("gossip: cloned nodes, unset addresses, absent nodes and closed ports" e2e/cluster/identity_test.py TIMEOUT 500)
 
 # Built on demand and not run by CTest, because it takes minutes with 1,000 nodes.

@@ -84,7 +84,7 @@ muster_pytest("lb: VIP and egress connections that begin during a firewall reloa
 muster_pytest("lb: a UDP flow that begins while rules are missing recovers" e2e/lb/udp_repair_test.py)
 muster_pytest("service map: callers on the host network and in containers are identified" e2e/lb/calls_test.py)
 if(TARGET muster-ipset)
-  muster_pytest("muster-ipset: accepts only numeric input for muster's sets" e2e/lb/ipset_test.py LABELS unit asan TIMEOUT 60)
+  muster_pytest("muster-ipset: accepts only numeric input for muster's sets" e2e/lb/ipset_test.py LABELS unit TIMEOUT 60)
 endif()
 
 foreach(client curl nginx postgresql redis iperf3 prometheus dig)

@@ -1,4 +1,4 @@
-muster_test(marathon_core_test LABEL unit
+muster_test(marathon_core_test LABEL unit PARSERS
   SOURCES unit/marathon/refresh_queue_test.cpp unit/marathon/documents_test.cpp unit/marathon/emulated_test.cpp unit/marathon/events_test.cpp unit/marathon/readiness_test.cpp
     unit/marathon/health_tracker_test.cpp
   DEPENDS muster::marathon::core muster::dev::core)

@@ -1,9 +1,8 @@
-muster_test(mesos_core_test LABEL unit
+muster_test(mesos_core_test LABEL unit PARSERS
   SOURCES unit/mesos/agent_state_test.cpp unit/mesos/many_tasks_test.cpp unit/mesos/master_state_test.cpp unit/mesos/ports_test.cpp unit/mesos/recordio_test.cpp unit/mesos/schedulers_test.cpp
     unit/mesos/snapshot_test.cpp unit/mesos/text_test.cpp unit/mesos/undeclared_ports_test.cpp unit/mesos/vip_label_test.cpp unit/mesos/zookeeper_test.cpp
     unit/mesos/label_hints_test.cpp unit/mesos/leader_monitor_test.cpp unit/mesos/single_label_test.cpp unit/mesos/task_identity_test.cpp
-  DEPENDS muster::mesos::core)
-muster_test(mesos_pods_test LABEL unit SOURCES unit/mesos/marathon_id_test.cpp unit/mesos/pod_labels_test.cpp
+    unit/mesos/marathon_id_test.cpp unit/mesos/pod_labels_test.cpp
   DEPENDS muster::mesos::core muster_histories)
 muster_test(mesos_io_test LABEL unit THREADS
   SOURCES unit/mesos/agent_poller_test.cpp unit/mesos/connect_test.cpp unit/mesos/observer_poll_test.cpp unit/mesos/observer_test.cpp
@@ -17,8 +16,8 @@ target_link_libraries(mesos_zookeeper_test PRIVATE muster_test_main muster_optio
 add_test(NAME "mesos: masters are found in a real ZooKeeper" COMMAND mesos_zookeeper_test)
 set_tests_properties("mesos: masters are found in a real ZooKeeper" PROPERTIES LABELS "mesos;long" TIMEOUT 300 SKIP_RETURN_CODE 77)
 
-muster_pytest("mesos: no backend is lost to master failovers or corrupt responses" e2e/mesos/mesos_test.py LABELS e2e asan TIMEOUT 400)
-muster_pytest("mesos: a frozen or disconnected leader is replaced" e2e/mesos/silent_master_test.py SELECT "not slow" LABELS e2e asan TIMED)
+muster_pytest("mesos: no backend is lost to master failovers or corrupt responses" e2e/mesos/mesos_test.py TIMEOUT 400)
+muster_pytest("mesos: a frozen or disconnected leader is replaced" e2e/mesos/silent_master_test.py SELECT "not slow" TIMED)
 muster_pytest("mesos: dead streams, partitions, proxies and slow masters" e2e/mesos/silent_master_test.py SELECT slow LABELS long TIMEOUT 900)
 muster_pytest("mesos: tasks from local agents reach all nodes, with or without a master" e2e/mesos/agent_test.py TIMEOUT 600)
 

@@ -1,4 +1,4 @@
-muster_test(network_core_test LABEL unit
+muster_test(network_core_test LABEL unit PARSERS
   SOURCES unit/network/address_request_test.cpp unit/network/bgp_test.cpp unit/network/container_dns_test.cpp
     unit/network/cni_test.cpp unit/network/dcos_overlay_test.cpp unit/network/files_test.cpp unit/network/tunnel_plan_test.cpp
     unit/network/policy_test.cpp unit/network/previous_ranges_test.cpp unit/network/direct_routes_test.cpp unit/network/path_selector_test.cpp
@@ -8,8 +8,8 @@ muster_fuzzer(network_cni_fuzz muster::network::core)
 muster_fuzzer(network_files_fuzz muster::network::core)
 muster_fuzzer(network_policy_fuzz muster::network::core)
 
-muster_pytest("network: muster-cni on one node" e2e/network/cni_test.py LABELS e2e asan TIMEOUT 400)
-muster_pytest("network: muster-cni follows the CNI specification" e2e/network/cni_spec_test.py LABELS e2e asan TIMEOUT 400)
+muster_pytest("network: muster-cni on one node" e2e/network/cni_test.py TIMEOUT 400)
+muster_pytest("network: muster-cni follows the CNI specification" e2e/network/cni_spec_test.py TIMEOUT 400)
 muster_pytest("network: muster-cni with concurrent and killed calls" e2e/network/cni_stress_test.py PROCESSORS 2 TIMEOUT 400)
 muster_pytest("network: muster-cni with Podman" e2e/network/cni_podman_test.py LABELS long)
 

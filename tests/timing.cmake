@@ -25,7 +25,7 @@ set(load_sensitive
   "many namespaces are served, and a change reaches them all")
 set_tests_properties(${load_sensitive} PROPERTIES PROCESSORS 4)
 
-# The bpf stage runs them, and the load balancer's cases with time limits, under ASan. There they run alone.
+# The bpf stage runs them, and the load balancer's cases with time limits. There they run alone.
 foreach(name ${load_sensitive}
     "whoever looks sees the connections of this moment"
     "a few foreign flushes in a row are each mended at once, and a stream of them is not"
