@@ -54,7 +54,8 @@ void add_groups(TaskInfo& task, Labels groups) {
 }
 
 void merge_status(TaskInfo& task, StatusInfo status) {
-  task.healthy = status.healthy;
+  // Executors stop checking a task when they kill it, and omit the last result from that status.
+  if (status.healthy || status.state != TaskState::killing) task.healthy = status.healthy;
   if (task.first_status_ms == 0) {
     task.first_status_ms = status.time_ms;
     task.first_status_running = status.state == TaskState::running;

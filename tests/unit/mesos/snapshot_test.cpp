@@ -266,6 +266,10 @@ TEST_CASE("health is that of the newest status") {
   CHECK(health(none + "," + good, true) == Health::healthy);
   CHECK(health(bad + "," + good, true) == Health::unhealthy);
   CHECK(health(good + "," + bad + "," + none, false) == Health::unhealthy);
+  const std::string killing = R"(,{"state":"TASK_KILLING","timestamp":4})";
+  CHECK(health(good + killing, true) == Health::healthy);
+  CHECK(health(bad + killing, true) == Health::unhealthy);
+  CHECK(health(none + killing, true) == Health::pending);
 }
 
 TEST_CASE("addresses are those of the newest RUNNING status that has networks") {
