@@ -135,6 +135,8 @@ class AppReader {
       const std::string_view protocol = text_of(object, "protocol");
       if (protocol.empty() || protocol == "HTTP" || protocol == "HTTPS" || protocol == "TCP") {
         app_.checks.run_by_marathon = true;
+      } else {
+        ++app_.checks.mesos_checks;
       }
       std::uint64_t number = 0;
       const bool own_port = object["port"].get(number) == simdjson::SUCCESS && number != 0;

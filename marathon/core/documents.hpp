@@ -62,6 +62,7 @@ struct CheckSet {
   std::size_t health_checks = 0;              // run by Marathon or Mesos
   bool run_by_marathon = false;               // at least one of the health checks
   std::optional<Duration> readiness_timeout;  // set if there is a readiness check
+  std::size_t mesos_checks = 0;               // the health checks that Mesos runs
 
   /// Returns true if Marathon runs health or readiness checks, whose results Mesos does not have.
   bool needs_marathon() const noexcept { return run_by_marathon || readiness_timeout.has_value(); }

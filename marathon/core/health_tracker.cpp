@@ -95,6 +95,7 @@ void HealthTracker::apply(App app, bool interrupted, TimePoint now, MarathonUpda
   Tasks before = std::exchange(entry.tasks, {});
   pending_.erase(id);
   awaiting_readiness_.erase(id);
+  std::vector<std::pair<const AppTask*, Readiness*>> listed;
   for (const AppTask& task : app.tasks) {
     if (entry.tasks.contains(task.id)) continue;
     auto known = before.contains(task.id) ? before.extract(task.id) : unlisted_.extract(task.id);
@@ -105,15 +106,20 @@ void HealthTracker::apply(App app, bool interrupted, TimePoint now, MarathonUpda
     if (task.started && health != Health::pending && !entry.versions.contains(task.version)) {
       entry.version_has_results[task.version] |= health != Health::unchecked;
     }
-    const CheckedTask result = current.checks.result();
     if (health == Health::pending) pending_.insert(id);
-    if (result.cause == kReadinessCause && task.started && !app.deployment.empty()) {
+    TaskEntry& stored = entry.tasks.emplace(task.id, std::move(current)).first->second;
+    listed.emplace_back(&task, &stored.checks.readiness());
+  }
+  Readiness::pass_overridden(app, listed);
+  for (const auto& [task, readiness] : listed) {
+    TaskEntry& current = entry.tasks.at(task->id);
+    const CheckedTask result = current.checks.result();
+    if (result.cause == kReadinessCause && task->started && !app.deployment.empty()) {
       awaiting_readiness_.insert(id);
     }
     // The other nodes hold back a new task of an app with checks until it has a record.
     const bool needs_record = has_checks || result.health != Health::unchecked;
     publish(current, needs_record ? std::optional{result} : std::nullopt, update);
-    entry.tasks.emplace(task.id, std::move(current));
   }
   unlist(before);
   const MarathonAppStatus status{id, app.instances, has_checks};

@@ -42,16 +42,15 @@ void Readiness::update(const AppTask& task, std::optional<Duration> timeout,
     deployment_ = app.deployment;
     if (is_being_deployed && app.version != app.config_version) scaled_config_ = app.config_version;
   }
-  if (!app.deployment.empty()) latest_deployment_ = app.deployment;
   if (!task.started) return;
   if (state_ == State::undecided) state_ = State::not_checked;
   if (state_ == State::not_checked) return;
   const auto outcome = context.outcomes->find(deployment_);
-  if (outcome == DeploymentOutcomes::Outcome::succeeded ||
-      has_later_scaling_completed(task, context)) {
+  if (outcome == DeploymentOutcomes::Outcome::succeeded) {
     state_ = State::passed;
   } else if (outcome == DeploymentOutcomes::Outcome::canceled && app.deployment != deployment_) {
-    state_ = State::canceled;
+    const bool is_being_scaled = !app.deployment.empty() && has_current_config(task, app);
+    state_ = is_being_scaled ? State::waiting : State::canceled;
   } else if (has_result) {
     had_result_ = true;
     deadline_.reset();
@@ -60,19 +59,34 @@ void Readiness::update(const AppTask& task, std::optional<Duration> timeout,
   }
 }
 
-/// Returns true if a later scaling has completed. Without events, every scaling that ends is taken
-/// to have completed, and so is the task's own.
-bool Readiness::has_later_scaling_completed(const AppTask& task, const Context& context) const {
-  const App& app = *context.app;
-  if (scaled_config_ != app.config_version || task.version == app.version) return false;
-  if (!app.deployment.empty()) return false;
-  if (state_ != State::canceled &&
-      context.outcomes->find(deployment_) == DeploymentOutcomes::Outcome::unknown) {
-    return true;
+bool Readiness::has_current_config(const AppTask& task, const App& app) const noexcept {
+  if (task.version == app.version || task.version == app.config_version) return true;
+  if (!deployment_.empty()) return scaled_config_ == app.config_version;
+  // Another watcher saw the task's deployment. The order of versions misleads only in a rollback.
+  return app.config_version < task.version && task.version < app.version;
+}
+
+void Readiness::pass_overridden(const App& app,
+                                std::span<const std::pair<const AppTask*, Readiness*>> tasks) {
+  if (!app.deployment.empty()) return;
+  bool has_unready_release = false;  // a task from the configuration's own deployment is unready
+  bool has_ready_task = false;
+  for (const auto& [task, readiness] : tasks) {
+    if (!task->started || !readiness->has_current_config(*task, app)) continue;
+    if (readiness->is_unready()) {
+      has_unready_release = has_unready_release || task->version == app.config_version;
+    } else if (readiness->state_ != State::not_checked || task->version == app.version) {
+      has_ready_task = true;  // an earlier version's unchecked task may just have been relaunched
+    }
   }
-  const auto is_added = [&app](const AppTask& other) { return other.version == app.version; };
-  return context.outcomes->find(latest_deployment_) == DeploymentOutcomes::Outcome::succeeded &&
-         std::ranges::any_of(app.tasks, is_added);
+  if (has_unready_release && !has_ready_task) return;
+  for (const auto& [task, readiness] : tasks) {
+    const bool is_overridden =
+        task->version != app.version && readiness->has_current_config(*task, app);
+    if (is_overridden && task->started && readiness->is_unready()) {
+      readiness->state_ = State::passed;
+    }
+  }
 }
 
 void Readiness::update_without_result(const AppTask& task, Duration timeout,

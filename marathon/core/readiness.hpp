@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <deque>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 
@@ -34,8 +35,8 @@ class DeploymentOutcomes {
 /// is ambiguous, and the outcome of the deployment decides. If that event was missed, the app's
 /// tasks show whether the deployment has reached its goal.
 ///
-/// Autoscalers override their own deployments, whose tasks Marathon then never checks. Such a task
-/// counts as ready once a later scaling has added a ready task with the same configuration.
+/// A forced scaling overrides a deployment, whose tasks Marathon then never checks again. They
+/// count as ready when the scaling has ended, unless their release has never been ready.
 class Readiness {
  public:
   /// Added to the check's timeout, for Marathon to start the check and store the result.
@@ -62,13 +63,18 @@ class Readiness {
   void update(const AppTask& task, std::optional<Duration> timeout, const Context& context);
   State state() const noexcept { return state_; }
 
+  /// Passes the tasks that a later scaling has left unchecked. Call it with all tasks of an app,
+  /// after update() for each.
+  static void pass_overridden(const App& app,
+                              std::span<const std::pair<const AppTask*, Readiness*>> tasks);
+
  private:
   void update_without_result(const AppTask& task, Duration timeout, const Context& context);
-  bool has_later_scaling_completed(const AppTask& task, const Context& context) const;
+  bool has_current_config(const AppTask& task, const App& app) const noexcept;
+  bool is_unready() const noexcept { return state_ == State::waiting || state_ == State::canceled; }
 
   State state_;
-  std::string deployment_;         // in which the task waited; empty if another watcher saw that
-  std::string latest_deployment_;  // of its app
+  std::string deployment_;  // in which the task waited; empty if another watcher saw that
   std::optional<Version> scaled_config_;  // set if a scaling launched the task
   bool had_result_ = false;
   std::optional<TimePoint> deadline_;  // for a missing result to appear

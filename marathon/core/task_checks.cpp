@@ -32,6 +32,16 @@ const CheckResult* latest_failure(const AppTask& task) noexcept {
   return failure;
 }
 
+/// Returns true if all of the task's results are from Marathon's own checks. A result does not name
+/// its check, but Mesos reports a running task's success only once.
+bool has_only_marathon_results(const AppTask& task) noexcept {
+  return task.grace_failures == 0 &&
+         std::ranges::all_of(task.results, [&task](const CheckResult& result) {
+           return result.first_success >= task.staged_at &&
+                  result.last_success > result.first_success;
+         });
+}
+
 }  // namespace
 
 TaskChecks::TaskChecks(TaskKey key) : health_{std::move(key), Health::unchecked, 0, {}} {}
@@ -57,7 +67,10 @@ void TaskChecks::update(const AppTask& task, const Context& context) {
   if (results == Results::undecided) {
     results = choose_results(task, context);
     if (task.started) results_ = results;
-    if (context.checks != nullptr) check_count_ = context.checks->health_checks;
+    if (context.checks != nullptr) {
+      check_count_ = context.checks->health_checks;
+      mesos_check_count_ = context.checks->mesos_checks;
+    }
   }
   update_health(task, results, *context.app);
   const CheckSet& checks = context.checks != nullptr ? *context.checks : context.app->checks;
@@ -88,7 +101,9 @@ void TaskChecks::update_health(const AppTask& task, Results results, const App& 
   const bool has_failed = last == Health::unhealthy && health_.cause != kGracePeriodCause;
   const std::size_t checks = check_count_.value_or(
       std::min(app.checks.health_checks, task.results.size() + task.grace_failures));
-  if (!task.results.empty() && task.results.size() >= checks) {
+  // A leader that resumes a deployment never lists the Mesos results of that deployment's tasks.
+  const std::size_t omitted = has_only_marathon_results(task) ? mesos_check_count_ : 0;
+  if (!task.results.empty() && task.results.size() + omitted >= checks) {
     // Successes of what are probably Mesos checks are not worth a record.
     if (last != Health::unchecked || results == Results::required || app.checks.run_by_marathon) {
       set_health(Health::healthy, healthy_since(task));

@@ -34,6 +34,7 @@ class TaskChecks {
   CheckedTask result() const;
   /// The result of the health checks alone.
   Health health() const noexcept { return health_.health; }
+  Readiness& readiness() noexcept { return readiness_; }
 
  private:
   /// How the task's health check results are used.
@@ -52,6 +53,7 @@ class TaskChecks {
   Readiness readiness_;
   Results results_ = Results::undecided;
   std::optional<std::size_t> check_count_;  // unset if the task's version is unknown
+  std::size_t mesos_check_count_ = 0;
   std::int64_t staged_at_ = 0;
 };
 

@@ -176,28 +176,71 @@ TEST_CASE("the next watcher knows that a task that fails its health check is als
   }
 }
 
-TEST_CASE("a task of an overridden scaling serves once a later scaling has added a ready task") {
+TEST_CASE("a task that a scaling has overridden serves if its release has been ready") {
+  for (const bool has_events : {true, false}) {
+    for (const bool is_upgrade : {true, false}) {
+      CAPTURE(has_events);
+      CAPTURE(is_upgrade);
+      Deployment app;
+      if (!is_upgrade) app.config_version = 15;
+      app.read(std::string{kReadiness} + kDeploying + ready("false"));
+      if (has_events) app.tracker->end_deployment("d", Outcome::canceled);
+      app.version = 25;
+      CHECK(app.read(std::string{kReadiness} + kNextDeployment) == Health::pending);
+      CHECK(app.result.cause == kReadinessCause);
+      if (has_events) app.tracker->end_deployment("e", Outcome::succeeded);
+      CHECK(app.read(kReadiness) == (is_upgrade ? Health::pending : Health::unchecked));
+      app.later_task = R"({"id":"later","state":"TASK_RUNNING","version":)" + at(25) + "},";
+      CHECK(app.read(kReadiness) == Health::unchecked);
+    }
+  }
+}
+
+TEST_CASE("a scaling that the watcher has missed admits the tasks that it has overridden") {
   Deployment app;
-  bool is_scaling = true;
-  bool has_events = true;
-  SUBCASE("with events") {}
-  SUBCASE("without events") {
-    has_events = false;
-  }
-  SUBCASE("but not a task of an upgrade") {
-    is_scaling = false;
-  }
-  if (is_scaling) app.config_version = 15;
+  app.config_version = 15;
   app.read(std::string{kReadiness} + kDeploying + ready("false"));
-  if (has_events) app.tracker->end_deployment("d", Outcome::canceled);
-  app.version = 25;
-  CHECK(app.read(std::string{kReadiness} + kNextDeployment) == Health::pending);
-  if (has_events) {
-    app.tracker->end_deployment("e", Outcome::succeeded);
-    CHECK(app.read(kReadiness) == Health::pending);  // as after scaling down
+  app.tracker->end_deployment("d", Outcome::canceled);
+  SUBCASE("it ended between two responses") {}
+  SUBCASE("the watcher has changed") {
+    REQUIRE(app.read(kReadiness) == Health::pending);
+    app.change_watcher();
   }
-  app.later_task = R"({"id":"later","state":"TASK_RUNNING","version":)" + at(25) + "},";
-  CHECK(app.read(kReadiness) == (is_scaling ? Health::unchecked : Health::pending));
+  app.version = 25;
+  CHECK(app.read(kReadiness) == Health::unchecked);
+}
+
+TEST_CASE("scaling up and down admits no task of a release that was never ready") {
+  Deployment app;
+  app.version = app.config_version = 15;  // the release has the task "old"
+  app.read(std::string{kReadiness} + R"("deployments":[{"id":"release"}],)",
+           R"("state":"TASK_STAGING")");
+  app.tracker->end_deployment("release", Outcome::canceled);
+  app.version = 20;
+  app.read(std::string{kReadiness} + kDeploying + ready("false"));
+  app.tracker->end_deployment("d", Outcome::canceled);
+  app.version = 25;
+  app.read(std::string{kReadiness} + kNextDeployment);
+  app.tracker->end_deployment("e", Outcome::succeeded);
+  CHECK(app.read(kReadiness) == Health::pending);
+  CHECK(app.result.cause == kCanceledCause);
+}
+
+TEST_CASE("a task with both kinds of check needs no Mesos result, but needs Marathon's") {
+  const std::string checks = R"("healthChecks":[{"protocol":"HTTP"},{"protocol":"MESOS_HTTP"}],)";
+  const auto results = [](int first, int last, const std::string& more = "") {
+    return kRunning + (R"(,"healthCheckResults":[{"alive":true,"firstSuccess":)" + at(first) +
+                       R"(,"lastSuccess":)" + at(last) + '}' + more + ']');
+  };
+  Deployment app;
+  CHECK(app.read(checks, results(32, 32)) == Health::pending);  // may be the Mesos result
+  CHECK(app.read(checks, results(25, 32)) == Health::pending);  // continues an earlier task's
+  CHECK(app.read(checks, results(32, 35, R"(,{"alive":false})")) == Health::unhealthy);
+  CHECK(app.read(checks, results(32, 35)) == Health::healthy);
+  const std::string failed =
+      R"(,"healthCheckResults":[{"alive":false,"lastFailure":)" + at(38) + "}]";
+  CHECK(app.read(checks, kRunning + failed) == Health::unhealthy);
+  CHECK(app.read(checks, results(32, 41)) == Health::healthy);
 }
 
 TEST_CASE("a task that is not ready waits for a new leader to repeat the check") {
