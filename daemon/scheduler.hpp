@@ -47,6 +47,8 @@ class Scheduler {
   virtual bool has_app_list(const FrameworkId& framework) const = 0;
   /// Returns the reason for each task that the scheduler's checks exclude from new connections.
   virtual std::map<TaskKey, std::string> health_reasons() const = 0;
+  /// Returns the unready tasks whose deployment was canceled, so that no check will admit them.
+  virtual std::set<TaskKey> canceled_tasks() const = 0;
   /// Returns the total number of instances that the apps of these tasks should have, if known.
   virtual std::optional<std::size_t> configured_instances(
       std::span<const std::shared_ptr<const Task>> tasks) const = 0;

@@ -35,7 +35,8 @@ class AppAssessment {
         health_{.usable = app.usable, .wanted = app.wanted(), .facts = std::move(facts)} {}
 
   /// The order of the checks is the order of faults that are equally serious.
-  api::AppHealth run(const std::set<AgentId>& lost_agents) {
+  api::AppHealth run(const std::set<AgentId>& lost_agents,
+                     const std::set<TaskKey>& canceled_tasks) {
     for (const auto& entry : app_.vips) health_.vips.push_back(vip_label(entry.first));
     add_callers();
     if (app_.configured == 0U) {
@@ -45,7 +46,7 @@ class AppAssessment {
     for (const api::AppFact& fact : health_.facts) {
       if (fact.kind == "task_failures") check_crashes(fact);
     }
-    if (app_.incomplete_since) check_instances(lost_agents);
+    if (app_.incomplete_since) check_instances(lost_agents, canceled_tasks);
     for (const api::AppFact& fact : health_.facts) {
       if (fact.kind == "backends" && app_.is_up) check_backends(fact);
       if (fact.kind == "route") check_route(fact);
@@ -101,18 +102,23 @@ class AppAssessment {
   /// Returns true if the missing instances can no longer be part of a normal deployment.
   bool is_overdue(const std::map<Reason, std::uint64_t>& reasons) const {
     if (app_.faulty > 0) return true;
+    // Without a usable task, the canceled ones receive the traffic as last resorts.
+    if (app_.is_up && reasons.contains(Reason::readiness_canceled)) return true;
     if (reasons.empty() && age_of(app_.changed_at, now_) >= kLaunchDelay) return true;
     const bool is_outage = !app_.is_up && (app_.has_served || reasons.contains(Reason::unhealthy));
     return age_of(std::max(*app_.incomplete_since, app_.progress_at), now_) >=
            (is_outage ? kRestartDelay : kSlowStartDelay);
   }
 
-  void check_instances(const std::set<AgentId>& lost_agents) {
+  void check_instances(const std::set<AgentId>& lost_agents,
+                       const std::set<TaskKey>& canceled_tasks) {
     std::map<Reason, std::uint64_t> reasons;
     bool serves = app_.is_up;
     for (const auto& [key, task] : app_.impaired) {
       if (task.reason >= Reason::no_tasks) continue;  // a label error
-      ++reasons[task.reason];
+      const bool is_canceled =
+          task.reason == Reason::health_pending && canceled_tasks.contains(key);
+      ++reasons[is_canceled ? Reason::readiness_canceled : task.reason];
       serves =
           serves || (task.reason == Reason::agent_unreachable && lost_agents.contains(task.agent));
     }
@@ -159,8 +165,9 @@ class AppAssessment {
 }  // namespace
 
 api::AppHealth assess_app(const TrackedApp& app, std::vector<api::AppFact> facts,
-                          const std::set<AgentId>& lost_agents, TimePoint now) {
-  return AppAssessment{app, std::move(facts), now}.run(lost_agents);
+                          const std::set<AgentId>& lost_agents,
+                          const std::set<TaskKey>& canceled_tasks, TimePoint now) {
+  return AppAssessment{app, std::move(facts), now}.run(lost_agents, canceled_tasks);
 }
 
 api::Diagnosis assess_route(const api::AppFact& fact) {

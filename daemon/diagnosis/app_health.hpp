@@ -13,9 +13,11 @@
 namespace muster::daemon {
 
 /// `facts` are about this app, from any node. `lost_agents` are unreachable for Mesos although
-/// their hosts are not known to be down, so their tasks may still serve.
+/// their hosts are not known to be down, so their tasks may still serve. `canceled_tasks` is the
+/// result of Scheduler::canceled_tasks().
 api::AppHealth assess_app(const TrackedApp& app, std::vector<api::AppFact> facts,
-                          const std::set<AgentId>& lost_agents, TimePoint now);
+                          const std::set<AgentId>& lost_agents,
+                          const std::set<TaskKey>& canceled_tasks, TimePoint now);
 
 /// Returns the status of a route from a fact of kind `route`.
 api::Diagnosis assess_route(const api::AppFact& fact);

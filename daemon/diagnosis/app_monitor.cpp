@@ -275,11 +275,13 @@ AppMonitor::Records AppMonitor::assess(const Facts& facts, std::size_t extra) co
     apps.try_emplace(entry.first);
   }
   const auto lost_agents = unreachable_agents_on_live_hosts(modules_.state.cluster());
+  const std::set<TaskKey> canceled_tasks = modules_.scheduler.canceled_tasks();
   Records records;
   for (auto& [id, own] : apps) {
     const auto app = tracker_.apps().find(id);
     if (app == tracker_.apps().end()) continue;
-    api::AppHealth health = assess_app(app->second, std::move(own), lost_agents, Clock::now());
+    api::AppHealth health =
+        assess_app(app->second, std::move(own), lost_agents, canceled_tasks, Clock::now());
     if (node_faults_.contains("cut_off") && health.status.reason == "host_down") {
       health.status.reason = "cut_off";
       health.status.cause = "this node is partitioned from the hosts of the app's tasks";
@@ -295,7 +297,8 @@ api::AppHealth AppMonitor::health_of(const std::string& id, Facts facts) const {
   if (app == tracker_.apps().end()) return {};
   std::erase_if(facts, [&id](const api::AppFact& fact) { return fact.app != id; });
   return assess_app(app->second, std::move(facts),
-                    unreachable_agents_on_live_hosts(modules_.state.cluster()), Clock::now());
+                    unreachable_agents_on_live_hosts(modules_.state.cluster()),
+                    modules_.scheduler.canceled_tasks(), Clock::now());
 }
 
 api::Apps AppMonitor::list(const Facts& facts) const {

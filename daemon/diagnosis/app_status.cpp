@@ -142,7 +142,7 @@ class AppDiagnosis {
     api::AppInstance instance{.task = task.id.str(),
                               .node = join(to_strings(task.agent_addresses)),
                               .endpoints = {},
-                              .reason = std::string{to_string(task_reason(task))},
+                              .reason = std::string{to_string(facts_.node.reason_of(task))},
                               .why = facts_.node.condition_of(task)};
     for (const TaskPort& port : task.ports) {
       for (const Endpoint& endpoint : port.endpoints) {

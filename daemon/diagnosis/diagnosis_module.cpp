@@ -187,7 +187,8 @@ void DiagnosisModule::add_status(api::Status& status, TimePoint /*now*/) const {
 // ---- Facts ----
 
 NodeFacts DiagnosisModule::node_facts() const {
-  NodeFacts facts{.check_results = modules_.scheduler.health_reasons()};
+  NodeFacts facts{.check_results = modules_.scheduler.health_reasons(),
+                  .canceled_tasks = modules_.scheduler.canceled_tasks()};
   for (const HealthTracker::Problem& problem : modules_.health.tracker().problems()) {
     if (std::ranges::count(kStateProblems, problem.kind) == 0) continue;
     const bool has_failed = problem.kind == "kernel" ||

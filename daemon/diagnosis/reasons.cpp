@@ -36,6 +36,8 @@ constexpr std::array<ReasonText, static_cast<std::size_t>(kLastReason) + 1> kRea
      "Rename the app's VIP, or remove the [[vip]] entry"},
     {"backend_rejected", "the load balancer does not accept the task's address",
      "Read the reason in `journalctl -u muster`"},
+    {"readiness_canceled", "the task was not ready when its deployment was canceled",
+     "Restart the task, because Marathon will not repeat its readiness check"},
     {"health_pending", "the first health check has not passed yet",
      "Wait. If this lasts, check the port and path of the health check"},
     {"starting", "the task is not running yet",
@@ -114,7 +116,7 @@ Reason task_reason(const Task& task) noexcept {
 
 bool may_still_work(Reason reason) noexcept {
   return reason == Reason::agent_unreachable || reason == Reason::health_pending ||
-         reason == Reason::stopping;
+         reason == Reason::readiness_canceled || reason == Reason::stopping;
 }
 
 std::string describe_condition(const Task& task, const std::string& check_result) {

@@ -24,6 +24,7 @@ enum class Reason : std::uint8_t {
   drained,
   vip_shadowed,
   backend_rejected,
+  readiness_canceled,
   health_pending,
   starting,
   stopping,

@@ -96,7 +96,7 @@ class BackendRows {
                        .reason = std::string{to_string(Reason::kernel_pending)}});
       return;
     }
-    Reason reason = task_reason(*task);
+    Reason reason = node_.reason_of(*task);
     const Reason connection = connection_reason(backend);
     const bool is_tried =
         reason == Reason::agent_unreachable || (may_still_work(reason) && backend.weight > 0);
@@ -128,7 +128,7 @@ class BackendRows {
   }
 
   void add_unused(const Task& task, const std::string& endpoint) {
-    const Reason reason = task_reason(task);
+    const Reason reason = node_.reason_of(task);
     if (is_static_ && !is_static_backend(task)) {
       add_row(task, endpoint, "out", Reason::vip_shadowed).why =
           "a static VIP ([[vip]]) has this name, so tasks cannot use it";
@@ -155,6 +155,13 @@ std::string describe_balancing(const api::Vip& vip) {
 }
 
 }  // namespace
+
+Reason NodeFacts::reason_of(const Task& task) const {
+  const Reason reason = task_reason(task);
+  const bool is_canceled =
+      reason == Reason::health_pending && canceled_tasks.contains(key_of(task));
+  return is_canceled ? Reason::readiness_canceled : reason;
+}
 
 std::string NodeFacts::condition_of(const Task& task) const {
   const auto result = check_results.find(key_of(task));

@@ -2,6 +2,7 @@
 
 #include <map>
 #include <memory>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -27,7 +28,10 @@ struct NodeFacts {
   std::string inspected_endpoint = {};
   Protocol inspected_protocol = Protocol::tcp;
   api::Diagnosis inspection = {};
+  std::set<TaskKey> canceled_tasks = {};  // see Scheduler::canceled_tasks()
 
+  /// Like task_reason(), but also uses the scheduler's information.
+  Reason reason_of(const Task& task) const;
   std::string condition_of(const Task& task) const;
   /// Returns Reason::ok also if the endpoint was not probed.
   Reason probe_reason(const Endpoint& endpoint) const;

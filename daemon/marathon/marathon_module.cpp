@@ -379,4 +379,15 @@ std::map<TaskKey, std::string> MarathonModule::health_reasons() const {
   return reasons;
 }
 
+std::set<TaskKey> MarathonModule::canceled_tasks() const {
+  std::set<TaskKey> tasks;
+  for (const auto& [framework, marathon] : checks_.marathons()) {
+    if (!marathon.results_valid) continue;
+    for (const auto& [id, task] : marathon.tasks) {
+      if (task.cause == kCanceledCause) tasks.insert(task.key);
+    }
+  }
+  return tasks;
+}
+
 }  // namespace muster::daemon

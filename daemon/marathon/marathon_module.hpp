@@ -48,6 +48,7 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   }
   bool has_app_list(const FrameworkId& framework) const override;
   std::map<TaskKey, std::string> health_reasons() const override;
+  std::set<TaskKey> canceled_tasks() const override;
   std::optional<std::size_t> configured_instances(
       std::span<const std::shared_ptr<const Task>> tasks) const override;
 

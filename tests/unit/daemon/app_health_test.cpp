@@ -51,7 +51,7 @@ struct WebApp {
   api::AppHealth health(int second) {
     facts.expire(time_at(second));
     return assess_app(tracker.apps().at("/web"), facts.list(time_at(second)), lost_agents,
-                      time_at(second));
+                      canceled_tasks, time_at(second));
   }
   std::string state(int second) {
     const api::Diagnosis status = health(second).status;
@@ -62,6 +62,7 @@ struct WebApp {
   AppTracker tracker;
   LocalAppFacts facts;
   std::set<AgentId> lost_agents;
+  std::set<TaskKey> canceled_tasks;
 };
 
 TEST_CASE_FIXTURE(WebApp, "a crash loop outlives the tasks, and ends with the failures") {
@@ -142,6 +143,14 @@ TEST_CASE_FIXTURE(WebApp, "a new app may start slowly, but its tasks must be lau
   CHECK(has_outage(600));
   apply(700, {changed(instance(1, Health::pending), instance(1))});
   CHECK(state(720) == "degraded instances_missing");
+}
+
+TEST_CASE_FIXTURE(WebApp, "a task whose readiness check was canceled is a fault immediately") {
+  scale(0, 2);
+  apply(0, {added(instance(1)), added(instance(2, Health::pending))});
+  CHECK(health(5).status.is_ok());
+  canceled_tasks = {key_of(instance(2))};
+  CHECK(state(5) == "degraded readiness_canceled");
 }
 
 TEST_CASE_FIXTURE(WebApp, "a task on an unreachable agent may serve while its host is up") {

@@ -227,5 +227,16 @@ TEST_CASE("a route fails if it is excluded or shadowed, whatever its instances d
   CHECK(verdict() == "failed route_rejected");
 }
 
+TEST_CASE("a VIP distinguishes a canceled readiness check from a pending one") {
+  Task unready = web_task(2);
+  unready.health_by_marathon = Health::pending;
+  const auto reason = [&](const NodeFacts& node) {
+    return diagnose_vip(web_vip({serving(1)}), shared_tasks({web_task(1), unready}), node)
+        .status.reason;
+  };
+  CHECK(reason({}) == "health_pending");
+  CHECK(reason({.canceled_tasks = {key_of(unready)}}) == "readiness_canceled");
+}
+
 }  // namespace
 }  // namespace muster::daemon
