@@ -23,6 +23,14 @@ std::optional<bool> combined_health(const App& app,
   return all_pass;
 }
 
+/// Adds a success of the Mesos check, unless that check has a result.
+void add_mesos_result(const App& app, WallTime time, std::map<std::size_t, CheckResult>& results) {
+  const auto index = static_cast<std::size_t>(mesos_check(app) - app.checks.data());
+  if (const auto [result, is_new] = results.try_emplace(index); is_new) {
+    result->second.first_success = result->second.last_success = time;
+  }
+}
+
 void collect_round(AppRecord& record, const Definition& definition, std::size_t check,
                    std::vector<CheckJob>& jobs) {
   for (Instance& instance : record.instances) {
@@ -113,7 +121,19 @@ std::optional<bool> task_health(const Instance& instance) {
     const CheckResult& result = entry.second;
     return std::max(result.last_success, result.last_failure) < instance.task->staged;
   });
+  if (instance.task->healthy == true) add_mesos_result(app, instance.task->staged, own);
   return combined_health(app, own);
+}
+
+void recover_mesos_result(const AppRecord& record, Instance& instance, WallTime now) {
+  const App& app = instance.app();
+  const AppHealthCheck* const check = mesos_check(app);
+  if (check == nullptr || !is_marathon_app(app) || !instance.has_live_task()) return;
+  if (record.deployment && instance.version() == record.deployment->version) {
+    instance.results.erase(static_cast<std::size_t>(check - app.checks.data()));
+  } else if (instance.task->healthy == true) {
+    add_mesos_result(app, now, instance.results);
+  }
 }
 
 bool has_readiness_check(const AppRecord& record, const Instance& instance) {

@@ -27,6 +27,8 @@ void record_check_result(Instance& instance, std::size_t check,
 /// Returns whether all checks pass, or nothing while any of them has no result for the current
 /// task. The results that the task inherited from its predecessor do not count.
 std::optional<bool> task_health(const Instance& instance);
+/// A new leader lists the Mesos results of all tasks, except those of a deployment that it resumes.
+void recover_mesos_result(const AppRecord& record, Instance& instance, WallTime now);
 
 /// Returns true if the current deployment checks this instance's readiness.
 bool has_readiness_check(const AppRecord& record, const Instance& instance);

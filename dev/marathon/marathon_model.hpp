@@ -96,6 +96,7 @@ struct Instance {
   std::optional<bool> ready = {};
   WallTime next_readiness_check = 0;
   bool has_replaced = false;  // an old instance was stopped in exchange for it
+  bool skips_wait = false;    // a new leader found it stopping, or healthy according to Mesos
 
   const App& app() const noexcept { return definition->app; }
   const std::string& version() const noexcept { return definition->app.version; }

@@ -143,7 +143,8 @@ bool AppScheduler::is_old(const Instance& instance) const {
 
 bool AppScheduler::is_available(const Instance& instance) const {
   if (has_readiness_check(record_, instance) && instance.ready != true) return false;
-  return instance.is_in(MesosState::running) && task_health(instance) == true;
+  return instance.is_in(MesosState::running) &&
+         (instance.skips_wait || task_health(instance) == true);
 }
 
 std::vector<Instance*> AppScheduler::wanted_instances() {
@@ -157,7 +158,7 @@ std::vector<Instance*> AppScheduler::wanted_instances() {
 std::size_t AppScheduler::stopping_count() const {
   return static_cast<std::size_t>(
       std::ranges::count_if(record_.instances, [](const Instance& instance) {
-        return instance.goal != Goal::running && instance.has_live_task() &&
+        return instance.goal != Goal::running && instance.has_live_task() && !instance.skips_wait &&
                !instance.is_in(MesosState::unreachable);
       }));
 }

@@ -74,7 +74,7 @@ void forget_readiness(AppRecord& record) {
   for (Instance& instance : record.instances) {
     instance.ready.reset();
     instance.next_readiness_check = 0;
-    instance.has_replaced = false;
+    instance.has_replaced = instance.skips_wait = false;
   }
 }
 
@@ -376,6 +376,13 @@ void Marathon::elect(WallTime now) {
       now + wall_duration(std::min(kInitialDelaySeconds, options_.reconciliation_seconds));
   next_scale_check_ = now + wall_duration(kInitialDelaySeconds);
   for (auto& [id, record] : apps_) {
+    for (Instance& instance : record.instances) {
+      recover_mesos_result(record, instance, now);
+      if (!record.deployment || record.deleted || !instance.has_live_task()) continue;
+      const bool is_new = instance.version() == record.deployment->version;
+      instance.skips_wait =
+          is_new ? instance.task->healthy == true : instance.goal != Goal::running;
+    }
     if (record.deployment) {
       record.deployment->has_begun = false;  // so a restart stops its surplus again
       announce(record, now);

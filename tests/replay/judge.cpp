@@ -101,7 +101,7 @@ void Judge::check_excluded(const Truth& truth, bool has_good_backend, Duration n
   const std::string state = known == mesos_states_.end() ? "TASK_RUNNING" : known->second;
   if (state == "TASK_RUNNING") {
     record("a good task is no backend", truth.task, now);
-  } else if (state == "TASK_UNREACHABLE" && !has_good_backend) {
+  } else if ((state == "TASK_UNREACHABLE" || state == "TASK_KILLING") && !has_good_backend) {
     record("the last good task is no backend", truth.task, now);
   }
 }

@@ -68,7 +68,7 @@ Judge replay(const History& history) {
 
 TEST_CASE("replay: the backends follow the truth in each history of a real Marathon") {
   const std::vector<std::string> names = history_names();
-  CHECK(names.size() == 20);
+  CHECK(names.size() == 24);
   for (const std::string& name : names) {
     const Judge judge = replay(load_history(name));
     INFO(name, judge.report());

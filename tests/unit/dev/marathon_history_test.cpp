@@ -189,7 +189,8 @@ std::string summary(const json::value& body, const Names& names) {
 std::string statuses(const History& history) {
   std::string text;
   for (const json::value& line : history) {
-    if (text_of(line, "kind") == "action") text += fields(line, {"/method", "/status"});
+    if (text_of(line, "kind") == "action" && !is_task_kill(line))
+      text += fields(line, {"/method", "/status"});
   }
   return text;
 }
@@ -232,6 +233,13 @@ std::string lines(const Differences& differences) {
 /// dev/README.md explains each of these.
 Differences known_differences(const std::string& history) {
   const std::map<std::string, Differences> known{
+      {"both-checks-leader-change",
+       {"order: instance_health_changed_event C v2 true before health_status_changed_event C v2 "
+        "true",
+        "order: status_update_event C.1 TASK_RUNNING v2 #2 before health_status_changed_event C v2 "
+        "true",
+        "missing: scheduler_registered_event", "missing: remove_health_check_event",
+        "missing: remove_health_check_event #2"}},
       {"crash-loop",
        {"missing: unknown_instance_terminated_event C Killed", "backoff: C.2", "backoff: C.5"}},
       {"delete-lingering", {"missing: instance_health_changed_event B v1 true"}},
@@ -250,8 +258,9 @@ Differences known_differences(const std::string& history) {
 
 TEST_CASE("the emulated Marathon reproduces the recorded histories") {
   const std::vector<std::string> names = history_names();
-  REQUIRE(names.size() == 20);
+  REQUIRE(names.size() == 24);
   for (const std::string& name : names) {
+    if (name == "group-dependency") continue;  // the emulator's API has no /v2/groups
     CAPTURE(name);
     const History recording = read_history(name);
     CHECK(lines(differences(recording, recording)) == lines(known_differences(name)));

@@ -99,6 +99,7 @@ std::map<std::string, double> exit_durations(const History& history) {
     if (condition == "Starting") starting.insert(instance);
     if (condition == "Running" && starting.erase(instance) == 0)
       decisions[instance] = time_of(line);
+    if (condition == "Killing") decisions.try_emplace(instance, time_of(line));
     if (text_of(event, "taskStatus") != "TASK_KILLED") continue;
     const std::string task = text_of(event, "taskId");
     if (const auto decision = decisions.find(instance_of(task)); decision != decisions.end()) {
@@ -214,6 +215,9 @@ class Replay {
     if (kind == "action" && text_of(line, "url") == "/v2/leader") {
       at(time, [this, &line] { act(line); });
       at(next_event("deployment_info", time), [this] { marathon_.elect(wall_time()); });
+    } else if (is_task_kill(line)) {
+      const std::string url = text_of(line, "url");
+      at(time, [this, task = url.substr(url.rfind('/') + 1)] { kill(tasks_.at(task)); });
     } else if (kind == "action") {
       // The real Marathon needed up to 2 s to act on a request.
       const bool deploys = line.at("status") == 200 || line.at("status") == 201;
@@ -423,6 +427,11 @@ double time_of(const json::value& line) {
 bool is_marathon_event(const json::value& line) {
   const std::string kind = text_of(line, "kind");
   return kind == "marathon_event" || kind == "marathon_other_event";
+}
+
+bool is_task_kill(const json::value& line) {
+  return text_of(line, "method") == "DELETE" &&
+         text_of(line, "url").find("/tasks/") != std::string::npos;
 }
 
 bool is_app_list(const json::value& line) {

@@ -29,6 +29,9 @@ History replay_on_emulator(const History& recording, InitialOrder order);
 std::string text_of(const boost::json::value& object, std::string_view key);
 double time_of(const boost::json::value& line);
 bool is_marathon_event(const boost::json::value& line);
+/// Returns true for a request that kills one task. The emulator's API lacks it, so it is replayed
+/// as a fault.
+bool is_task_kill(const boost::json::value& line);
 /// Returns true for a response that lists all apps with their tasks.
 bool is_app_list(const boost::json::value& line);
 /// Returns `web.instance-UUID` for the ID of an instance or one of its tasks.
