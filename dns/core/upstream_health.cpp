@@ -15,6 +15,8 @@ constexpr unsigned kMaxFailures = 16;
 constexpr Duration kSilenceExpiry{30'000};
 /// Outlasts the pauses between the queries of a quiet host.
 constexpr Duration kSlownessExpiry{300'000};
+/// Exceeds the round-trip time to a distant server, so that its next response is measured.
+constexpr Duration kLateResponseTime{500};
 /// The number of consecutive failures that justifies a probe.
 constexpr unsigned kRepeatedFailures = 3;
 /// More names than one client tries for a broken domain.
@@ -53,7 +55,10 @@ void UpstreamHealth::record_response(TimePoint now) noexcept {
 }
 
 void UpstreamHealth::record_late_response(TimePoint now) noexcept {
-  if (is_silent(now)) record_slowness(now);
+  if (is_silent(now)) {
+    record_slowness(now);
+    response_estimate_ = kLateResponseTime;
+  }
   record_response(now);
 }
 

@@ -31,7 +31,8 @@ class UpstreamHealth {
   Duration smoothed_rtt() const noexcept { return rtt_; }
   /// The smoothed time from an attempt's first query to its response, or 0 before any response.
   /// Unlike smoothed_rtt(), which counts from the latest retransmission, it is never too low.
-  Duration response_time() const noexcept { return response_time_.value_or(Duration{0}); }
+  /// It is an estimate while all responses have been too late to be measured.
+  Duration response_time() const noexcept { return response_time_.value_or(response_estimate_); }
   /// The round-trip time for ranking. It decays while the upstream is unused, so that it is tried
   /// again.
   Duration expected(TimePoint now) const noexcept;
@@ -84,6 +85,7 @@ class UpstreamHealth {
   Duration rtt_{50};
   TimePoint measured_{};  // the time of the last sample; zero if there is none
   std::optional<Duration> response_time_;
+  Duration response_estimate_{0};
   unsigned failures_ = 0;
   TimePoint down_until_{};
   TimePoint suspect_again_{};

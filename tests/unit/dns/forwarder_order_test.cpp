@@ -162,6 +162,35 @@ TEST_CASE("a first upstream that responded late has 4 s for as long as it needs 
   CHECK(scene.now - start == 2s);
 }
 
+TEST_CASE("a distant upstream that drops some queries keeps its place after one late response") {
+  Scene scene{in_order()};
+  const auto ask_fallback = [&scene](const std::string& host) {
+    scene.ask(host, 1);
+    const auto fallback = run_until_sent_to(scene, 1);
+    scene.reply_to(fallback, reply_of(fallback.query));
+  };
+  ask_fallback("dropped.example");
+  ask_fallback("first.corp.example");
+  scene.advance(30ms);
+  scene.forwarder.health(0).record_late_response(scene.now);
+  for (const std::string label : {"a", "b"}) {
+    scene.advance(1ms);
+    ask_fallback(label + ".dropped.example");
+    scene.ask(label + ".corp.example", 1);
+    const auto first = run_until_sent_to(scene, 0);
+    scene.advance(80ms);
+    for (const auto& send : scene.sends()) CHECK(send.upstream == 0);
+    scene.reply_to(first, reply_of(first.query));
+  }
+
+  // If it dies later, its measured response time applies instead of the estimate.
+  scene.advance(1ms);
+  ask_fallback("dead.example");
+  const TimePoint start = scene.now;
+  ask_fallback("still-dead.example");
+  CHECK(scene.now - start <= 160ms);
+}
+
 TEST_CASE("a repeated error of the first upstream does not skip the second") {
   Scene scene{in_order({upstream(1), upstream(2), upstream(3)})};
   scene.ask("www.example", 1, {.id = 7, .udp_size = 0});
