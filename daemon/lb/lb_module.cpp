@@ -29,6 +29,13 @@ bool can_open_driver(const Config& config) {
   return driver && (*driver)->open(options);
 }
 
+/// Returns true if a master, or a complete replica, has confirmed or removed every saved task.
+bool has_replaced_saved_state(const cluster::Cluster& cluster) {
+  const cluster::Table& view = cluster.view();
+  if (cluster.busy() || !view.all_confirmed() || view.from_disk() > 0) return false;
+  return cluster.leading() ? cluster.is_verified() : view.complete_record().has_value();
+}
+
 }  // namespace
 
 LbModule::LbModule(Runtime& runtime, ClusterState& state, GossipModule& gossip,
@@ -190,6 +197,11 @@ asio::awaitable<void> LbModule::maintain() {
   spdlog::warn("lb: a load balancer driver is now available; restarting");
   restarts_.record_restart(Clock::now());
   runtime_.restart();
+}
+
+void LbModule::poll() {
+  static_vips_.synchronize();
+  if (running_ && has_replaced_saved_state(state_.cluster())) balancer_->confirm();
 }
 
 void LbModule::reload() {

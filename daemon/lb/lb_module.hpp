@@ -38,7 +38,7 @@ class LbModule final : public Module {
 
   void add_routes(Router& router) override;
   void reload() override;
-  void poll() override { static_vips_.synchronize(); }
+  void poll() override;
   void add_status(api::Status& status, TimePoint now) const override;
   void check_health(HealthReport& report) override;
   void check_readiness(std::vector<std::string>& reasons) const override;

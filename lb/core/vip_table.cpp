@@ -384,7 +384,8 @@ std::vector<std::pair<VipLabel, VipTable::Offer>> VipTable::offers_of(const Task
                                    .inside = {},
                                    .preference = preference,
                                    .host_down = task.host_down,
-                                   .has_group = has_group_label(*task.edge_labels)};
+                                   .has_group = has_group_label(*task.edge_labels),
+                                   .is_drained = task.exclusion == Exclusion::drained};
       if (!has_backends || port.endpoints.empty()) found.emplace_back(label, without_endpoint);
       if (!has_backends) continue;
       for (const Endpoint& endpoint : port.endpoints) {
@@ -894,7 +895,9 @@ std::vector<TaskKey> VipTable::tasks_of(const Vip& vip) const {
 
 std::vector<Endpoint> VipTable::usable_of(const Vip& vip, bool bypasses) const {
   std::vector<Endpoint> usable;
-  if (vip.protocol != Protocol::tcp || !owners_.contains(vip)) return usable;
+  if (vip.protocol != Protocol::tcp) return usable;
+  if (has_inherited(vip)) usable.assign(inherited_.at(vip).begin(), inherited_.at(vip).end());
+  if (!owners_.contains(vip)) return usable;
   const Candidates candidates = candidates_of(vip, offers_to(vip));
   const TaskPreference active = active_preference(candidates, ejected_by_probes(vip, true));
   if (active == TaskPreference::never) return usable;
@@ -902,7 +905,31 @@ std::vector<Endpoint> VipTable::usable_of(const Vip& vip, bool bypasses) const {
     const bool reachable = !bypasses || candidate.distance != Distance::node;
     if (candidate.preference <= active && reachable) usable.push_back(endpoint);
   }
+  if (has_inherited(vip)) {
+    std::ranges::sort(usable);
+    usable.erase(std::unique(usable.begin(), usable.end()), usable.end());
+  }
   return usable;
+}
+
+void VipTable::set_inherited(std::map<Vip, std::set<Endpoint>> backends) {
+  for (const auto& [vip, former] : std::exchange(inherited_, std::move(backends))) {
+    std::vector<Endpoint> declared;
+    if (owners_.contains(vip)) {
+      for (const auto& entry : candidates_of(vip, offers_to(vip))) declared.push_back(entry.first);
+    }
+    outliers_.retain(vip, declared);
+    probes_.retain(vip, declared);
+  }
+}
+
+std::set<Endpoint> VipTable::drained(const Vip& vip) const {
+  std::set<Endpoint> backends;
+  if (!owners_.contains(vip)) return backends;
+  each_backend(offers_to(vip), vip, [&backends](const Offer& offer, const Endpoint& at) {
+    if (offer.is_drained) backends.insert(at);
+  });
+  return backends;
 }
 
 std::vector<Vip> VipTable::set_policy_scope(PolicyScope scope) {
@@ -912,6 +939,8 @@ std::vector<Vip> VipTable::set_policy_scope(PolicyScope scope) {
 }
 
 bool VipTable::is_protected(const Vip& vip, const Endpoint& backend) const {
+  // The labels of an inherited backend are unknown.
+  if (has_inherited(vip) && inherited_.at(vip).contains(backend)) return true;
   if (!owners_.contains(vip)) return false;
   // A static backend has no labels, so any container address or host port may be protected.
   if (!scope_.ranges.empty() && is_static(vip)) {
@@ -969,7 +998,8 @@ ProbeSchedule::Outcome VipTable::record_probe(const Vip& vip, const Endpoint& ba
     probe_neighbours(vip, backend);
   }
   const bool is_silent = result == ProbeResult::timed_out || result == ProbeResult::unreachable;
-  if (is_silent && is_protected(vip, backend) && policy_of(offers_to(vip)).eject &&
+  if (is_silent && is_protected(vip, backend) &&
+      (!owners_.contains(vip) || policy_of(offers_to(vip)).eject) &&
       !probes_.ejections(vip).contains(backend)) {
     // The probe confirms a client's failure, so both count.
     const std::vector<Endpoint> usable = usable_of(vip, false);

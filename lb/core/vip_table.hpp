@@ -124,6 +124,13 @@ class VipTable {
   const ProbeSchedule& probes() const noexcept { return probes_; }
   const SlowStart& slow_start() const noexcept { return slow_start_; }
 
+  /// Replaces the backends that only the kernel has kept from the previous run. They are no part of
+  /// a Service, but are probed and ejected like protected backends.
+  void set_inherited(std::map<Vip, std::set<Endpoint>> backends);
+  bool has_inherited(const Vip& vip) const { return inherited_.contains(vip); }
+  /// Returns the backends of the VIP's drained tasks.
+  std::set<Endpoint> drained(const Vip& vip) const;
+
   /// What `vip` should be; none: nobody declares it.
   std::optional<Service> desired(const Vip& vip) const;
   /// The same once all of its backends have warmed up: with the weights that were declared.
@@ -211,6 +218,7 @@ class VipTable {
     TaskPreference preference = TaskPreference::never;
     bool host_down = false;
     bool has_group = false;  // network policy may deny some clients
+    bool is_drained = false;
     friend bool operator==(const Offer&, const Offer&) = default;
   };
   using Offers = std::vector<Offer>;  // by framework and task
@@ -317,6 +325,7 @@ class VipTable {
   Places places_;
   Outliers outliers_;
   ProbeSchedule probes_;
+  std::map<Vip, std::set<Endpoint>> inherited_;
   /// The protected backends that have been probed since `suspects_since_` because a client failed.
   std::set<std::pair<Vip, Endpoint>> suspects_;
   TimePoint suspects_since_{};

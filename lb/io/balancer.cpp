@@ -237,11 +237,25 @@ void Balancer::set_published_ports(PublishedPorts ports) {
 
 void Balancer::restore(const ClusterDelta& delta) {
   impl_->follow(delta);
-  impl_->host_->programmer().doubt();
+  impl_->doubt_saved_state();
   if (impl_->namespaces_) impl_->namespaces_->doubt();
-  impl_->trust_due_ = Clock::now() + kTrustDisk;
+  impl_->is_unconfirmed_ = true;
   impl_->defers_tables_ = false;
   impl_->work(Clock::now());
+}
+
+void Balancer::Impl::doubt_saved_state() {
+  host_->programmer().doubt();
+  auto inherited = host_->programmer().inherited();
+  std::erase_if(inherited, [this](const auto& entry) { return is_probe(entry.first); });
+  shared_.table.set_inherited(std::move(inherited));
+}
+
+void Balancer::confirm() {
+  if (!impl_->waiting_.empty() || !std::exchange(impl_->is_unconfirmed_, false)) return;
+  impl_->shared_.table.set_inherited({});
+  if (impl_->namespaces_) impl_->namespaces_->trust();
+  if (impl_->host_->programmer().trust()) impl_->work(Clock::now());
 }
 
 void Balancer::Impl::apply(const ClusterDelta& delta) {
@@ -422,7 +436,7 @@ void Balancer::Impl::Host::read_beside(ReadResult& result) {
 
 /// As restore() would have had it.
 void Balancer::Impl::Host::on_known_late() {
-  if (owner_.trust_due_) programmer().doubt();
+  if (owner_.is_unconfirmed_) owner_.doubt_saved_state();
 }
 
 void Balancer::Impl::Host::on_read(ReadResult& result) {
@@ -478,13 +492,7 @@ bool Balancer::Impl::advance(TimePoint now) {
   const auto back = shared_.table.advance(now);
   host_->programmer().touch(back);
   if (namespaces_) namespaces_->touch(back);
-  bool due = !back.empty();
-  if (trust_due_ && now >= *trust_due_) {
-    trust_due_.reset();
-    due = host_->programmer().trust() || due;
-    if (namespaces_) namespaces_->trust();
-  }
-  return due;
+  return !back.empty();
 }
 
 void Balancer::Impl::on_tick() {
@@ -501,7 +509,6 @@ TimePoint Balancer::Impl::next_due() const {
   std::optional<TimePoint> next = shared_.table.next();
   const auto sooner = [&next](TimePoint due) { next = next ? std::min(*next, due) : due; };
   if (counters_wanted_) sooner(host_->last_reconcile() + kCounterAge);
-  if (trust_due_) sooner(*trust_due_);
   if (next) next = std::max<TimePoint>(*next, now + kFirstBackoff);
   if (const auto due = forward_rules_->next_due()) sooner(std::max(*due, now));
   sooner(host_->next_due(now));
@@ -544,7 +551,10 @@ void Balancer::Impl::note(const std::vector<Unanswered>& connections, bool bypas
   std::vector<Vip> changed;
   for (const Unanswered& connection : connections) {
     // Other programs use DNAT too, such as Docker for published ports.
-    if (!shared_.table.is_declared(connection.vip)) continue;
+    if (!shared_.table.is_declared(connection.vip) &&
+        !shared_.table.has_inherited(connection.vip)) {
+      continue;
+    }
     shared_.metrics.unanswered.Increment();
     counters_->metrics()->note_failed(connection.vip);
     if (slice_passed(now)) continue;  // a sample is enough during a flood

@@ -93,14 +93,12 @@ class Balancer {
   /// Creates the missing tables. Has the same errors as start().
   Result<void> install_empty_tables();
 
-  /// How long the kernel is believed more than the disk: others have said by then what is true.
-  static constexpr Duration kTrustDisk{4000};
-
-  /// What was kept on disk; once, after start() and before the first apply(). It may be some
-  /// seconds older than what the kernel was told last by an earlier run. So a backend that stands
-  /// in one of the two only stays as the kernel has it, for kTrustDisk; Vips that the kernel
-  /// has nothing of are served at once.
+  /// Applies the saved state. Call it once, after start() and before the first apply(). The kernel
+  /// may be minutes ahead of that state, so it keeps its backends until confirm().
   void restore(const ClusterDelta& delta);
+  /// Reports that the deltas so far add up to the current state. Has no effect while some are still
+  /// queued, so call it repeatedly.
+  void confirm();
 
   /// Takes in what changed. Small changes are in the kernel when this returns; large ones follow
   /// in steps that do not hold the control thread up. What the kernel refuses is tried again by

@@ -52,6 +52,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   bool is_declared(const Vip& vip, const Endpoint& backend) const;
   Result<Capabilities> open(const DriverConfig& config);
   void follow(const ClusterDelta& delta);
+  void doubt_saved_state();
   void log_table_problems();
   void work(TimePoint since);
   void work_later();
@@ -97,7 +98,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   bool retired_once_ = false;
   bool has_programmed_state_ = false;
 
-  std::optional<TimePoint> trust_due_;  // the disk counts as much as anybody from then on
+  bool is_unconfirmed_ = false;  // from restore() until confirm()
   bool counters_wanted_ = false;
   asio::steady_timer wake_;
   std::shared_ptr<BackendProber> prober_;

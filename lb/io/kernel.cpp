@@ -155,20 +155,36 @@ Kernel::Turn Kernel::step() {
 
 void Kernel::settle() {
   backoff_.reset();
+  const bool is_new_namespace = !routes_published_ && !traits_.name.empty();
   if (!routes_published_ || driver_->routes_outdated()) publish_routes();
   on_settled();
   flush();
-  if (std::exchange(rules_were_missing_, false)) flush_untranslated_tcp();
+  // Outside the VIP range, nothing refuses a connection while its VIP is missing.
+  for (const Vip& vip : programmer_.take_new_tcp_vips()) {
+    if (!is_new_namespace && !is_in_vip_range(vip)) tcp_flush_wanted_ = true;
+  }
+  if (std::exchange(rules_were_missing_, false)) tcp_flush_wanted_ = true;
+  flush_untranslated_tcp();
 }
 
+bool Kernel::is_in_vip_range(const Vip& vip) const {
+  const auto& range = vip.endpoint.address.is_v4() ? shared_.range_v4 : shared_.range_v6;
+  return range && range->contains(vip.endpoint.address);
+}
+
+/// Each flush reads the whole conntrack table, so the requests during one share the next.
 void Kernel::flush_untranslated_tcp() {
+  if (flushing_tcp_ || !std::exchange(tcp_flush_wanted_, false)) return;
+  flushing_tcp_ = true;
   asio::post(worker_, [&driver = *driver_, weak = weak_from_this(), control = shared_.control,
                        vips = shared_.table.vips()] {
-    const auto deleted = driver.flush_untranslated_tcp(vips);
-    if (deleted) return;
-    asio::post(control, [weak, cause = deleted.error()] {
+    asio::post(control, [weak, deleted = driver.flush_untranslated_tcp(vips)] {
       const auto self = weak.lock();
       if (!self || self->retired()) return;
+      self->flushing_tcp_ = false;
+      self->flush_untranslated_tcp();
+      if (deleted) return;
+      const ErrorCode cause = deleted.error();
       if (netlink::is_passing(cause)) self->rules_were_missing_ = true;  // retry after an update
       self->error("conntrack");
       self->shared_.log.warn(

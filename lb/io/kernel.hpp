@@ -144,6 +144,7 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   std::string why_refused(const ErrorCode& error) const;
   std::string why_unreachable() const;
   void flush();
+  bool is_in_vip_range(const Vip& vip) const;
   void flush_untranslated_tcp();
   void flushed(const Flushed& result, const Programmer::Stale& stale);
   static ReadResult read(Driver& driver);
@@ -184,6 +185,8 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   Duration foreign_pause_{0};
   TimePoint last_foreign_{};  // when the latest foreign change was, or will be, answered
   bool flushing_ = false;
+  bool flushing_tcp_ = false;
+  bool tcp_flush_wanted_ = false;
   bool rules_were_missing_ = false;     // so connections to VIPs may have begun without translation
   std::optional<TimePoint> flush_due_;  // the end of the pause after a flush
 };

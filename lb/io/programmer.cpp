@@ -56,6 +56,10 @@ bool has_affinity(const Applied& applied) {
   return applied.selector && applied.selector->affinity_seconds > 0;
 }
 
+bool has_usable_backend(const Service& service) {
+  return std::ranges::any_of(service.backends, [](const Backend& one) { return one.weight > 0; });
+}
+
 void append(std::vector<Command>& to, const std::vector<Command>& from) {
   to.insert(to.end(), from.begin(), from.end());
 }
@@ -70,7 +74,10 @@ const Applied& Programmer::applied_of(const Vip& vip) const {
 bool Programmer::set_probes(const std::map<Vip, Endpoint>& probes) {
   if (probes == probes_) return false;
   for (const auto& [vip, backend] : std::exchange(probes_, probes)) dirty_.insert(vip);
-  for (const auto& [vip, backend] : probes_) dirty_.insert(vip);
+  for (const auto& [vip, backend] : probes_) {
+    dirty_.insert(vip);
+    if (is_probe(vip)) doubts_.erase(vip);
+  }
   return true;
 }
 
@@ -90,23 +97,45 @@ std::vector<Vip> Programmer::all_vips() const {
 
 std::optional<Service> Programmer::wanted(const Vip& vip) const {
   if (is_probe(vip)) return Service{.vip = vip, .backends = {{.endpoint = probes_.at(vip)}}};
-  auto desired = table_.desired(vip);
   if (const auto doubt = doubts_.find(vip); doubt != doubts_.end()) {
-    const Doubt& found = doubt->second;
-    const auto doubted = [&found](const Backend& backend) {
-      return found.only_disk.contains(backend.endpoint) ||
-             found.only_kernel.contains(backend.endpoint);
-    };
-    // Better a doubtful one than none.
-    const bool others =
-        desired && (!found.only_kernel.empty() ||
-                    !std::all_of(desired->backends.begin(), desired->backends.end(), doubted));
-    if (others) std::erase_if(desired->backends, doubted);
-    return without_loss(vip, applied_of(vip), std::move(desired), &found.only_kernel);
+    return wanted_in_doubt(vip, doubt->second);
   }
+  auto desired = table_.desired(vip);
   // The backends of a static VIP are complete even if no Mesos master has ever responded.
   if (complete_ || (desired && table_.is_static(vip))) return desired;
   return without_loss(vip, applied_of(vip), std::move(desired));
+}
+
+std::optional<Service> Programmer::wanted_in_doubt(const Vip& vip, const Doubt& doubt) const {
+  const auto desired = table_.desired(vip);
+  if (!desired && doubt.only_kernel.empty()) return std::nullopt;
+  Service service = desired ? *desired
+                            : Service{.vip = vip,
+                                      .policy = doubt.selector->policy,
+                                      .affinity_seconds = doubt.selector->affinity_seconds};
+  std::erase_if(service.backends, [&doubt](const Backend& backend) {
+    return doubt.only_disk.contains(backend.endpoint) ||
+           doubt.only_kernel.contains(backend.endpoint);
+  });
+  if (doubt.only_kernel.empty()) {
+    // When the last of the kernel's backends is gone, a doubtful one is better than none.
+    return doubt.selector && !has_usable_backend(service) ? desired : service;
+  }
+  const std::set<Endpoint> drained = table_.drained(vip);
+  for (const Endpoint& endpoint : doubt.only_kernel) {
+    service.backends.push_back({endpoint, static_cast<std::uint16_t>(!drained.contains(endpoint))});
+  }
+  std::ranges::sort(service.backends);
+  // The table selects only among declared backends, so its ejections are incomplete here.
+  Service without_ejected = service;
+  const auto ejections = table_.probes().ejections(vip);
+  const auto resting = table_.outliers().resting(vip);
+  for (Backend& backend : without_ejected.backends) {
+    if (ejections.contains(backend.endpoint) || resting.contains(backend.endpoint)) {
+      backend.weight = 0;
+    }
+  }
+  return has_usable_backend(without_ejected) ? without_ejected : service;
 }
 
 std::size_t Programmer::adopt(KernelState state) {
@@ -195,9 +224,20 @@ void Programmer::update(std::span<const Vip> vips, bool complete) {
 }
 
 void Programmer::doubt() {
+  // An incomplete state removes nothing from the kernel, and no master may ever confirm it.
+  if (!complete_ || backends_ == 0) return;
+  std::set<Vip> vips;
   for (const auto& [vip, applied] : applied_) {
-    Doubt doubt{backends_in(applied), {}, declared(vip)};
-    if (doubt.only_kernel.empty()) continue;
+    if (applied.selector) vips.insert(vip);
+  }
+  // A VIP that the kernel lacks has lost its tasks since the save. Static backends have no tasks.
+  for (const Vip& vip : table_.vips()) {
+    if (serving() && !table_.is_static(vip)) vips.insert(vip);
+  }
+  for (const Vip& vip : vips) {
+    const Applied& applied = applied_of(vip);
+    Doubt doubt{{}, {}, declared(vip), applied.selector};
+    for (const auto& [backend, slots] : weights_of(applied)) doubt.only_kernel.insert(backend);
     for (const Backend& backend : doubt.declared) {
       if (!doubt.only_kernel.contains(backend.endpoint)) {
         doubt.only_disk.insert(backend.endpoint);
@@ -208,6 +248,14 @@ void Programmer::doubt() {
     if (doubt.only_kernel.empty() && doubt.only_disk.empty()) continue;
     doubts_.insert_or_assign(vip, std::move(doubt));
   }
+}
+
+std::map<Vip, std::set<Endpoint>> Programmer::inherited() const {
+  std::map<Vip, std::set<Endpoint>> backends;
+  for (const auto& [vip, doubt] : doubts_) {
+    if (!doubt.only_kernel.empty()) backends.emplace(vip, doubt.only_kernel);
+  }
+  return backends;
 }
 
 bool Programmer::trust() {
@@ -295,6 +343,8 @@ Programmer::Ran Programmer::run(const Batch& batch, std::size_t from, std::size_
     const Applied& before = applied_of(batch[i].vip);
     backends_ -= backends_of(before);
     if (has_affinity(before)) affinity_changed_.insert(batch[i].vip);
+    if (before.empty() && batch[i].vip.protocol == Protocol::tcp)
+      new_tcp_vips_.insert(batch[i].vip);
   }
   record(make.commands);
   const bool pruned = prune.commands.empty() || commit(prune);
@@ -333,7 +383,7 @@ bool Programmer::run_hairpin(bool puts) {
       done.push_back(address);
     } else if (want && puts) {
       transaction.commands.emplace_back(PutHairpin{address});
-    } else if (!want && !puts && complete_) {
+    } else if (!want && !puts && complete_ && doubts_.empty()) {
       transaction.commands.emplace_back(DropHairpin{address});
     }
     hairpin_more_ = transaction.commands.size() >= limits_.step_commands;

@@ -60,11 +60,12 @@ class Programmer {
   /// Returns true if the kernel sends `vip` to its backend from set_probes().
   bool serves_probe(const Vip& vip) const;
 
-  /// What has been taken so far is from disk, and may be some seconds older than what the kernel
-  /// was told last. Until trust(), where the two differ over a backend of a Vip that the kernel
-  /// has, the kernel counts. What is taken from now on is done at once, and of whom it speaks
-  /// there is no doubt any more.
+  /// Declares that the table holds a saved state, which may be older than the kernel's. Until
+  /// trust(), the kernel keeps each backend on which the two differ, unless a later update changes
+  /// that backend. A kernel without any backends receives the whole saved state.
   void doubt();
+  /// Returns the doubted backends that only the kernel has; see VipTable::set_inherited().
+  std::map<Vip, std::set<Endpoint>> inherited() const;
   /// True: there is something to do.
   bool trust();
 
@@ -108,6 +109,9 @@ class Programmer {
   /// It could not be done: the next one has these Vips again.
   void give_back(const Stale& stale);
 
+  /// Returns the TCP VIPs that were added to the kernel since the last call.
+  std::set<Vip> take_new_tcp_vips() { return std::exchange(new_tcp_vips_, {}); }
+
   struct Counts {
     std::uint64_t changes = 0;  // Vips brought to a new state
     std::uint64_t errors = 0;   // refused transactions
@@ -126,10 +130,12 @@ class Programmer {
   struct Doubt {
     std::set<Endpoint> only_kernel;
     std::set<Endpoint> only_disk;
-    std::vector<Backend> declared;  // when last looked at
+    std::vector<Backend> declared;     // when last looked at
+    std::optional<Selector> selector;  // the kernel's; unset if the VIP had no backends there
   };
 
   std::optional<Service> wanted(const Vip& vip) const;
+  std::optional<Service> wanted_in_doubt(const Vip& vip, const Doubt& doubt) const;
   std::vector<Vip> all_vips() const;
   bool is_probe(const Vip& vip) const { return probes_.contains(vip) && !table_.is_declared(vip); }
   std::vector<Backend> declared(const Vip& vip) const;
@@ -165,6 +171,7 @@ class Programmer {
   std::map<Vip, Endpoint> probes_;
   std::set<Vip> dirty_;
   std::set<Vip> quarantined_;
+  std::set<Vip> new_tcp_vips_;
   std::set<Vip> udp_changed_;
   /// The backends that flows may go to, for each UDP VIP that was balanced since its last flush.
   UdpKeep udp_targets_;

@@ -1,6 +1,8 @@
-"""A restarted daemon handles what happened to its VIPs before the restart."""
+"""A daemon handles what happened to its VIPs before its restart, or while a VIP was missing."""
 
 import contextlib
+import errno
+import select
 import shutil
 import socket
 import time
@@ -9,9 +11,11 @@ import pytest
 
 from testkit import mesos, require_programs, run, wait_until
 from testkit.checks import check_duration
+from testkit.namespaces import ip
 from testkit.single_node import NODE, SERVER_A, single_node
 
 BACKEND_PORTS = {"old": 31000, "kept": 31001}
+LITERAL_VIP = ("198.51.100.9", 80)
 
 
 @pytest.fixture
@@ -59,6 +63,67 @@ def test_udp_flow_to_a_vip_that_is_gone_from_the_kernel_is_flushed(node):
         node.start(config)
         kept = BACKEND_PORTS["kept"]
         wait_until(lambda: send_to_both_vips() == {kept: flows[kept]}, "only the flow to the old VIP is flushed", detail=translated_flows)
+
+
+def tcp_state(**ports):
+    """Each keyword is the task ID of a backend of the VIP, with its port."""
+    return mesos.state([mesos.agent(SERVER_A)], [mesos.task(f"shop.{name}", [mesos.port(port, "%s:%d" % LITERAL_VIP)], SERVER_A)
+                                                 for name, port in ports.items()])
+
+
+def kernel_ports(node):
+    return {int(backend["endpoint"].rpartition(":")[2]) for vip in node.get("/v1/vips") for backend in vip["backend"] if backend["weight"]}
+
+
+def connect_to_vip():
+    with socket.socket() as client:
+        client.settimeout(1)
+        return client.connect_ex(LITERAL_VIP)
+
+
+def test_kernel_keeps_its_backends_after_a_crash_and_still_ejects_them(node):
+    saved = node.state_directory / "state"
+    with contextlib.ExitStack() as stack:
+        servers = {port: stack.enter_context(socket.create_server((SERVER_A, port), backlog=1024)) for port in (31000, 31001, 31002)}
+        with mesos.StubMaster(tcp_state(old=31000)) as master:
+            node.start('lb.driver = "nft"\n')
+            wait_until(lambda: kernel_ports(node) == {31000} and saved.exists(), "the first task is served and saved")
+            node.stop()
+            old_state = saved.read_bytes()
+            master.state = tcp_state(a=31001, b=31002)
+            node.start('lb.driver = "nft"\n')
+            wait_until(lambda: kernel_ports(node) == {31001, 31002}, "the new tasks are served")
+            node.kill()
+        saved.write_bytes(old_state)
+        node.start('lb.driver = "nft"\n')
+
+        def has_ports(expected):
+            connect_to_vip()
+            ports = kernel_ports(node)
+            assert 31000 not in ports, "the saved backend has returned"
+            return ports == expected
+
+        servers[31002].close()
+        wait_until(lambda: has_ports({31001}), "the refusing backend is ejected")
+        stack.enter_context(socket.create_server((SERVER_A, 31002), backlog=1024))
+        wait_until(lambda: has_ports({31001, 31002}), "the backend returns")
+        with mesos.StubMaster(tcp_state(old=31000)):
+            wait_until(lambda: kernel_ports(node) == {31000}, "the saved state applies once the master confirms it")
+
+
+def test_connection_that_starts_between_two_tasks_of_a_literal_vip_succeeds(node):
+    ip("route add default via 10.2.0.254", "neighbor add 10.2.0.254 lladdr 02:00:00:00:00:01 dev eth0")  # drops all packets
+    with socket.create_server((SERVER_A, 31001)), mesos.StubMaster(tcp_state(old=31000)) as master, socket.socket() as client:
+        node.start('lb.driver = "nft"\n')
+        wait_until(lambda: kernel_ports(node) == {31000}, "the first task is served")
+        master.state = tcp_state()
+        master.state["frameworks"][0]["completed_tasks"] = [mesos.task("shop.old", state="TASK_KILLED")]
+        wait_until(lambda: not node.get("/v1/vips"), "the VIP is gone")
+        client.setblocking(False)
+        assert client.connect_ex(LITERAL_VIP) == errno.EINPROGRESS
+        master.state = tcp_state(new=31001)
+        wait_until(lambda: select.select([], [client], [], 0)[1], "the connection attempt ends")
+        assert client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) == 0
 
 
 @pytest.mark.timed

@@ -419,12 +419,13 @@ TEST_CASE("of no backend is it said that it takes connections before the kernel 
           Said{{"192.168.0.1:80", {1, false}}, {"192.168.0.3:80", {1, false}}});
   }
   Fixture fixture{kernel};
-  SUBCASE("because the kernel counts more than the disk for a while") {
+  SUBCASE("because the kernel keeps its backends until the state is confirmed") {
     fixture.balancer.restore(delta_of({added(backend(1)), added(backend(2))}));
     CHECK(said(fixture.balancer) == Said{{"192.168.0.1:80", {1, false}},
                                          {"192.168.0.2:80", {0, true}},
                                          {"192.168.0.3:80", {1, true}}});
     fixture.run();
+    fixture.balancer.confirm();
     CHECK(fixture.until([&] {
       return said(fixture.balancer) ==
              Said{{"192.168.0.1:80", {1, false}}, {"192.168.0.2:80", {1, false}}};
