@@ -17,8 +17,9 @@ constexpr std::size_t kMaxVipProblems = 100;  // the status shows only the first
 constexpr Duration kElectionWait{3'000};
 constexpr Duration kJoinWait{10'000};
 /// How long a publisher must work before its records replace a node's own changes. By then it has
-/// published the same changes, so no traffic moves.
-constexpr Duration kHandBackWait{15'000};
+/// published the same changes, so no traffic moves. One that has just started removes a VIP only
+/// after External::kSettle.
+constexpr Duration kHandBackWait = cluster::External::kSettle + Duration{15'000};
 
 bool is_same_vip(const VipLabel& a, const VipLabel& b) {
   return a.host == b.host && a.port == b.port && a.protocol == b.protocol;
