@@ -623,6 +623,14 @@ PublisherState Cluster::standing() const noexcept {
 
 ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint now) {
   last_now_ = now;
+  std::vector<RecordWrite> unpublished;
+  if (ignores_published_) {
+    const std::vector<std::string> published = published_prefixes();
+    std::ranges::copy_if(writes, std::back_inserter(unpublished), [&](const RecordWrite& write) {
+      return std::ranges::count(published, to_octets(ShardId{write.shard.kind, {}})) == 0;
+    });
+    writes = unpublished;
+  }
   claims_.receive(writes);
   reported_.receive(writes, now);
   set_own_right(writes);

@@ -167,6 +167,9 @@ class Cluster {
   /// What replication brought. While leading, what differs from this node's own is set right
   /// (take_writes()), but for what it did not know when it took over.
   ClusterDelta replicate(std::span<const RecordWrite>, TimePoint now);
+  /// Makes replicate() skip the records that only a publisher writes. The replica must be discarded
+  /// when this ends.
+  void set_ignores_published(bool ignores) noexcept { ignores_published_ = ignores; }
   /// What this node has published since the last call. Only with ClusterOptions::replicated.
   std::vector<RecordWrite> take_writes();
   /// What this node, having published in vain, wants the one who publishes to know: VIP addresses
@@ -372,6 +375,7 @@ class Cluster {
   bool snapshot_in_work_ = false;
   bool complete_ = false;
   bool observed_ = false;
+  bool ignores_published_ = false;
   std::vector<Problem> problems_;
 };
 

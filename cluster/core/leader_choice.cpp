@@ -1,7 +1,6 @@
 #include "cluster/core/leader_choice.hpp"
 
 #include <algorithm>
-#include <set>
 #include <utility>
 
 #include "cluster/core/election.hpp"
@@ -23,7 +22,6 @@ LeaderChoice::LeaderChoice(NodeId self, LeaderOptions options, TimePoint now)
       seeds_{std::move(options.seeds)},
       check_{options.has_masters, options.random_seed},
       expects_seeds_{options.has_seed_names || !seeds_.empty()},
-      starts_empty_{options.starts_empty},
       published_at_{now} {}
 
 LeaderChoice::Change LeaderChoice::update(std::span<const Member> members, bool feeds,
@@ -35,7 +33,8 @@ LeaderChoice::Change LeaderChoice::update(std::span<const Member> members, bool 
   state_ = confirmed ? LeaderState::confirmed : LeaderState::unconfirmed;
   Change change = Change::none;
   if (!feeds) change = follows ? verify_publisher(live) : choose_publisher(live, now);
-  if (feeds || live.publishers.contains(leader_.id)) published_at_ = now;
+  has_publisher_ = feeds || live.publishers.contains(leader_.id);
+  if (has_publisher_) published_at_ = now;
   note_conflicts(members, live, now);
   return change;
 }
@@ -132,8 +131,7 @@ LeaderChoice::Change LeaderChoice::choose_publisher(const Survey& live, TimePoin
   }
   // During an outage of Mesos, a new node and a node that missed a failover copy their peers.
   const bool is_new = !leader_.is_known() && !check_.is_starting();
-  // Outdated state is better than none, but could revive tasks that a saved state has ended.
-  const bool takes_outdated = is_new && starts_empty_ && live.established.empty();
+  const bool takes_outdated = is_new && live.established.empty();
   for (const Peer* peer : takes_outdated ? live.outdated : live.established) {
     const std::string& id = peer->leader.id;
     if (id.empty() || id == leader_.id || live.publishers.contains(id)) continue;
@@ -182,6 +180,15 @@ LeaderChoice::Change LeaderChoice::switch_to(const MesosLeader& leader, Change c
     for (auto& [id, peer] : peers_) peer.history = History::none;
   }
   return change;
+}
+
+std::set<std::string> LeaderChoice::expected_leaders() const {
+  if (has_publisher_ && leader_.is_known()) return {leader_.id};
+  std::set<std::string> ids;
+  for (const auto& [id, peer] : peers_) {
+    if (peer.publishes && peer.leader.is_known()) ids.insert(peer.leader.id);
+  }
+  return ids;
 }
 
 bool LeaderChoice::is_foreign(const Member& member) const {

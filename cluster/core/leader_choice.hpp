@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -16,7 +17,6 @@ namespace muster::cluster {
 struct LeaderOptions {
   bool has_masters = false;
   bool has_seed_names = false;       // `gossip.join` has host names; see LeaderChoice::set_seeds()
-  bool starts_empty = false;         // the node has no saved state
   std::vector<Endpoint> seeds = {};  // the other nodes' IP addresses in `gossip.join`
   std::uint64_t random_seed = 0;
 };
@@ -52,6 +52,11 @@ class LeaderChoice {
   const MesosLeader& leader() const noexcept { return leader_; }
   /// The result of the last query.
   const MesosLeader& own_leader() const noexcept { return check_.leader(); }
+  /// Returns true if leader() has a working publisher, which may be this node.
+  bool has_publisher() const noexcept { return has_publisher_; }
+  /// Returns the IDs of the leaders that the next query should confirm if any master names one:
+  /// this node's if it has a publisher, and otherwise those of all publishers.
+  std::set<std::string> expected_leaders() const;
   LeaderState state() const noexcept { return state_; }
   /// Returns true if the member takes no part in this node's elections.
   bool is_foreign(const Member& member) const;
@@ -87,9 +92,9 @@ class LeaderChoice {
   LeaderCheck check_;
   MesosLeader leader_;
   LeaderState state_ = LeaderState::confirmed;
-  bool expects_seeds_;  // `gossip.join` is not empty, although seeds_ may still be
-  bool starts_empty_;
-  TimePoint published_at_;                   // when leader_ last had a publisher, or the start
+  bool expects_seeds_;          // `gossip.join` is not empty, although seeds_ may still be
+  bool has_publisher_ = false;  // of leader_; it may be this node
+  TimePoint published_at_;      // when leader_ last had a publisher, or the start
   std::optional<TimePoint> disputed_since_;  // the masters contradict leader_
   std::map<NodeId, Peer> peers_;
   std::map<std::string, MesosLeader> conflicts_;

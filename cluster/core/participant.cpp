@@ -9,20 +9,16 @@ bool has_state(const Table& view) {
   return !view.agents().empty() || !view.vip_records().empty();
 }
 
-LeaderOptions with_saved_state(LeaderOptions options, const Table& view) {
-  options.starts_empty = !has_state(view);
-  return options;
-}
-
 }  // namespace
 
 Participant::Participant(Cluster& cluster, NodeId self, std::string observer, bool alone,
                          std::map<std::string, std::string> metadata, TimePoint now,
                          LeaderOptions leader)
     : cluster_{cluster},
-      choice_{self, with_saved_state(std::move(leader), cluster.view()), now},
+      choice_{self, std::move(leader), now},
       standing_{self},
       election_{std::move(self), observer != "no", alone, now},
+      has_only_saved_state_{has_state(cluster.view())},
       said_{std::move(metadata)} {
   said_[std::string{kObserverKey}] = std::move(observer);
   said_[std::string{kReplicaKey}] = to_string(Provenance{});
@@ -65,8 +61,16 @@ Steps Participant::decide(std::span<const Member> members, bool reach, TimePoint
   const bool became_outdated =
       before != standing_.state() && standing_.state() == ReplicaState::outdated;
   if (became_outdated && cluster_.leading() && reach) steps.observe_anew = true;
+  protect_saved_state();
   announce(now, steps);
   return steps;
+}
+
+/// During an outage of Mesos, a restarted node names the leader of its outdated peers, so that
+/// drains and static VIPs reach all nodes. Those peers may have tasks that have since ended.
+void Participant::protect_saved_state() {
+  if (standing_.state() != ReplicaState::outdated) has_only_saved_state_ = false;
+  cluster_.set_ignores_published(has_only_saved_state_ && choice_.leader().is_known());
 }
 
 /// Holds the election as if the publishers that this node ignores took no part.
@@ -153,6 +157,7 @@ bool Participant::admit(const Observation& observation, const MesosLeader& leade
   if (steps.leaves_cluster || lacks_tasks || standing_.state() == ReplicaState::outdated) {
     start_provisional_replica(steps);
   }
+  protect_saved_state();
   if (!cluster_.leading()) {
     steps.begin_publishing = true;
     cluster_.lead(standing_.has_gap(now) || standing_.state() != ReplicaState::established);

@@ -76,11 +76,13 @@ class Participant {
   Role elect(std::vector<Member> members, TimePoint now);
   void yield(TimePoint now, Steps&);
   void start_provisional_replica(Steps&);
+  void protect_saved_state();
 
   Cluster& cluster_;
   LeaderChoice choice_;
   Standing standing_;
   Election election_;
+  bool has_only_saved_state_;  // it has been outdated since a start with saved state
   bool reach_ = false;
   Role role_ = Role::follower;
   TimePoint role_since_{};

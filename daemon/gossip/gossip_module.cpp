@@ -413,7 +413,10 @@ asio::awaitable<void> GossipModule::run_leader_queries() {
     co_await query_timer_.async_wait(kToken);
     if (stopping()) co_return;
     query_timer_.expires_at(TimePoint::max());
-    const MesosLeader leader = co_await observer_->query_leader();
+    const cluster::LeaderChoice& choice = participant_->choice();
+    auto querying = observer_->query_leader(choice.expected_leaders(),
+                                            choice.has_publisher() ? choice.leader().address : "");
+    const MesosLeader leader = co_await std::move(querying);
     if (stopping()) co_return;
     perform(participant_->leader_queried(leader));
     elect();

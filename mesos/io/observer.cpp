@@ -51,6 +51,8 @@ struct Polled {
 };
 
 constexpr Duration kNaming{10'000};  // until ZooKeeper has said who leads
+/// For the other masters to contradict the first. A node waits 2 s for the whole leader query.
+constexpr Duration kSecondOpinion{1'000};
 constexpr Duration kAgentResolveLimit{2'000};
 constexpr std::size_t kMaxNames = 16;  // of agents whose pid carries no address
 
@@ -431,8 +433,9 @@ asio::awaitable<void> Observer::run() {
 asio::awaitable<Result<std::vector<IpAddress>, std::string>> Observer::agents() {
   return impl_->agents();
 }
-asio::awaitable<MesosLeader> Observer::query_leader() {
-  return impl_->query_leader();
+asio::awaitable<MesosLeader> Observer::query_leader(std::set<std::string> expected,
+                                                    std::string current_address) {
+  return impl_->query_leader(std::move(expected), std::move(current_address));
 }
 void Observer::identify_sessions() {
   impl_->identify_sessions();
@@ -728,25 +731,63 @@ class Observer::Impl::Asking {
   Impl& impl_;
 };
 
-asio::awaitable<MesosLeader> Observer::Impl::query_leader() {
+bool Observer::Impl::has_address(const MasterUrl& url, const std::string& address) const {
+  const auto endpoint = Endpoint::parse(address);
+  if (!endpoint || endpoint->port != url.port) return to_string(url) == address;
+  const auto resolved = master_addresses_.find(url.host);
+  if (resolved == master_addresses_.end()) return IpAddress::parse(url.host) == endpoint->address;
+  return std::ranges::count(resolved->second, endpoint->address) > 0;
+}
+
+/// Stores the leader that a master names. Ends before kSecondOpinion only if that one is expected.
+asio::awaitable<void> Observer::Impl::until_named_by(MasterUrl url,
+                                                     const std::set<std::string>& expected,
+                                                     MesosLeader& named) {
+  Target target{url, true, true};
+  std::string ignored;
+  auto identifying = client_.identify(std::move(target), named, ignored);
+  co_await std::move(identifying);
+  if (!expected.contains(named.id)) co_await sleep_for(kSecondOpinion);
+}
+
+asio::awaitable<MesosLeader> Observer::Impl::query_leader(std::set<std::string> expected,
+                                                          std::string current_address) {
   // Once ZooKeeper has listed the masters, any of them redirects to the leader.
   std::optional<Asking> asking;
   if (targets_.list().empty() || leader_query_failed_) asking.emplace(*this);
   co_await either(until_named(), sleep_for(kNaming));
   const std::vector<MasterUrl> masters = targets_.list();  // it may change meanwhile
+  std::vector<MesosLeader> named(masters.size());          // by each master
   MesosLeader leader;
   std::vector<std::string> errors;
-  for (const MasterUrl& url : masters) {
-    Target target{url, true, true};  // GCC 12 frees a temporary in here twice
-    errors.push_back(sentence(url, "no response in time"));
+  std::size_t next = 0;
+  for (; next < masters.size() && !leader.is_known(); ++next) {
+    Target target{masters[next], true, true};  // GCC 12 frees a temporary in here twice
+    errors.push_back(sentence(masters[next], "no response in time"));
     auto identifying = client_.identify(std::move(target), leader, errors.back());
     co_await either(std::move(identifying), sleep_for(options_.connect_timeout));
     co_await leave_if_cancelled();
     if (errors.back().empty()) status_.access_error.clear();
     if (!status_.access_error.empty()) status_.access_error = join(errors, "; ");
-    if (leader.is_known()) break;
+    named[next] = leader;
   }
   leader_query_failed_ = !leader.is_known();
+  if (options_.zookeeper || expected.empty() || expected.contains(leader.id)) co_return leader;
+
+  // A retired master's address can belong to another cluster by now.
+  auto waiting = sleep_for(next < masters.size() ? kSecondOpinion : Duration{0});
+  for (; next < masters.size(); ++next) {
+    waiting = either(std::move(waiting), until_named_by(masters[next], expected, named[next]));
+  }
+  co_await std::move(waiting);
+  co_await leave_if_cancelled();
+  for (std::size_t i = 0; i < masters.size(); ++i) {
+    if (expected.contains(named[i].id)) {
+      if (!active_) targets_.leads({masters[i], true, true});  // a later session starts there
+      co_return named[i];
+    }
+    if (!named[i].is_known() && has_address(masters[i], current_address)) leader = {};
+  }
   co_return leader;
 }
 

@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -103,8 +104,11 @@ class Observer {
   /// often. Ends with an error when cancelled; the Observer must outlive it.
   boost::asio::awaitable<Result<std::vector<IpAddress>, std::string>> agents();
   /// Queries the masters for their leader (GET_MASTER), whether or not it is observed. The leader
-  /// is unknown if all of them fail.
-  boost::asio::awaitable<MesosLeader> query_leader();
+  /// is unknown if all of them fail. If they disagree, a leader with one of the `expected` IDs
+  /// wins. No other leader is returned while the master at `current_address` is listed, but
+  /// unresponsive.
+  boost::asio::awaitable<MesosLeader> query_leader(std::set<std::string> expected,
+                                                   std::string current_address);
   /// Makes each later subscription identify its master, which costs one more request.
   void identify_sessions();
   /// The master that has sent the last snapshot, if it is known.

@@ -65,7 +65,8 @@ class Observer::Impl {
   asio::awaitable<void> run();
 
   asio::awaitable<Result<std::vector<IpAddress>, std::string>> agents();
-  asio::awaitable<MesosLeader> query_leader();
+  asio::awaitable<MesosLeader> query_leader(std::set<std::string> expected,
+                                            std::string current_address);
   void identify_sessions() { identifies_sessions_ = true; }
   const MesosLeader& session_leader() const { return session_leader_; }
 
@@ -124,6 +125,9 @@ class Observer::Impl {
   void fall_back_to_saved_masters(const std::string& error);
   bool zookeeper_knows_leader() const { return zookeeper_connected_ && zookeeper_has_leader_; }
   /// What comes now is of a master that is asked no more.
+  bool has_address(const MasterUrl& url, const std::string& address) const;
+  asio::awaitable<void> until_named_by(MasterUrl url, const std::set<std::string>& expected,
+                                       MesosLeader& named);
   bool leaving() const noexcept { return restart_ || !active_; }
   void forget();
   void hand_on(Observation observation);

@@ -497,6 +497,55 @@ TEST_CASE("nodes with and without masters recover from each change of the Mesos 
   });
 }
 
+TEST_CASE("during an outage of Mesos, restarted nodes share drains but get no ended tasks") {
+  gossip::sim::for_seeds(1, 3, [](std::uint64_t seed) {
+    MUSTER_SHOW_SEED(seed);
+    constexpr std::size_t kObservers = 3;
+    World master;
+    fill(master, 4);
+    const Whole::Host follower{.observes = false};
+    Whole whole{5, seed, nullptr, {{3, follower}, {4, follower}}};
+    whole.net.check_false_deaths = false;
+    whole.reach_of = [&master](std::size_t) { return &master; };
+    whole.run_for(10s);
+    REQUIRE(whole.equal(master));
+
+    // The followers miss the end of a task.
+    whole.net.cut(
+        [](std::size_t a, std::size_t b) { return (a < kObservers) != (b < kObservers); });
+    whole.run_for(5s);
+    master.remove("t0");
+    whole.run_for(2s);
+    whole.reach_of = [](std::size_t) { return nullptr; };
+    for (std::size_t i = 0; i < kObservers; ++i) {
+      const auto disk = whole.seats.at(i)->cluster.save();
+      whole.restart(i, disk);
+    }
+    whole.net.heal();
+    whole.run_for(15s);
+    REQUIRE(whole.seats.at(3)->cluster.view().task(key("t0")));
+
+    for (const auto& [node, task] : {std::pair{0U, "t1"}, std::pair{4U, "t2"}}) {
+      Seat& seat = *whole.seats.at(node);
+      REQUIRE(seat.cluster.set_drained(key(task), true, whole.net.now(), {}));
+      whole.flush(node);
+    }
+    whole.run_for(10s);
+    for (const auto& [i, seat] : whole.seats) {
+      CAPTURE(i);
+      const cluster::Table& view = seat->cluster.view();
+      CHECK(view.task(key("t1"))->exclusion == Exclusion::drained);
+      CHECK(view.task(key("t2"))->exclusion == Exclusion::drained);
+      if (i < kObservers) CHECK_FALSE(view.task(key("t0")));
+    }
+
+    whole.reach_of = [&master](std::size_t) { return &master; };
+    master.add("new", "new.marathon", 0);
+    whole.run_for(kRecoveryTime);
+    CHECK(whole.equal(master));
+  });
+}
+
 TEST_CASE("the rate of leader queries does not grow with the number of nodes") {
   for (const std::size_t nodes : {5U, 25U}) {
     CAPTURE(nodes);

@@ -151,6 +151,8 @@ class Whole {
   /// With `disk`, what Cluster::save() gave.
   void restart(std::size_t i, const std::vector<std::byte>& disk = {});
   void run_for(Duration time);
+  /// Replicates the records that a test has written through the node's Cluster.
+  void flush(std::size_t i) { deliver(i, *seats.at(i), {}); }
   std::vector<std::size_t> publishers() const;
   /// Everybody serves what the master says, at the same addresses.
   bool equal(const World& master) const;

@@ -1,5 +1,6 @@
 #include "cluster/core/provenance.hpp"
 
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -203,13 +204,21 @@ TEST_CASE("a node without masters and seeds waits for its own observers, but not
   CHECK(node.choice.leader() == kStaging);
 }
 
-TEST_CASE("only a node without saved state copies an outdated member") {
-  for (const bool starts_empty : {false, true}) {
-    Follower node{{.starts_empty = starts_empty}};
-    node.members = {follower("10.0.0.1", kProduction, outdated)};
-    node.run(1s);
-    CHECK(node.choice.leader().is_known() == starts_empty);
-  }
+TEST_CASE("a node that starts during an outage names the leader of an outdated member") {
+  Follower node{{}};
+  node.members = {follower("10.0.0.1", kProduction, outdated)};
+  node.run(1s);
+  CHECK(node.choice.leader() == kProduction);
+}
+
+TEST_CASE("a node expects its publisher's leader, or any publisher's if it has none") {
+  Follower node{{.has_masters = true}, kProduction};
+  node.members = {publisher("10.0.0.1", kProduction), publisher("10.9.0.1", kStaging)};
+  node.run(1s);
+  CHECK(node.choice.expected_leaders() == std::set{kProduction.id});
+  node.members.front().status = MemberStatus::host_down;
+  node.run(1s);
+  CHECK(node.choice.expected_leaders() == std::set{kStaging.id});
 }
 
 TEST_CASE("a publisher that cannot identify its master stops naming the previous one") {
