@@ -1,5 +1,9 @@
 #include "cli/show/drain.hpp"
 
+#include <algorithm>
+#include <chrono>
+#include <thread>
+
 #include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
@@ -8,6 +12,15 @@
 
 namespace muster::cli {
 namespace {
+
+/// After a restart or a failover of Mesos, the nodes need a moment to agree on their state.
+constexpr std::chrono::seconds kDrainRetryInterval{1};
+constexpr int kMaxDrainRetries = 5;
+
+bool has_node_with_other_state(const boost::json::value& response) {
+  return std::ranges::any_of(api::from_json<api::Drain>(response).ignored_by,
+                             [](const auto& node) { return node.reason == "other_state"; });
+}
 
 /// Warns about the nodes that do not apply the change. Returns the exit status.
 int report_drain_scope(const api::Drain& response, bool drained) {
@@ -19,8 +32,12 @@ int report_drain_scope(const api::Drain& response, bool drained) {
   }
   api::Strings outdated;
   api::Strings down;
+  api::Strings separated;
   for (const api::UndrainedNode& node : response.ignored_by) {
-    (node.reason == "outdated" ? outdated : down).push_back(node.address);
+    api::Strings& addresses = node.reason == "outdated"      ? outdated
+                              : node.reason == "other_state" ? separated
+                                                             : down;
+    addresses.push_back(node.address);
   }
   int status = kGood;
   if (drained && !outdated.empty()) {
@@ -34,16 +51,28 @@ int report_drain_scope(const api::Drain& response, bool drained) {
     status = complain(
         "these nodes apply the change only after you start their daemon: " + join(down), kTrouble);
   }
+  if (!separated.empty()) {
+    status =
+        complain("the change has not reached " + join(separated) +
+                     ", because those nodes do not share this node's cluster state; repeat the "
+                     "command there, and see `muster status`",
+                 kTrouble);
+  }
   return status;
 }
 
 int set_tasks_drained(const DrainOptions& options, bool drained) {
   boost::json::array responses;
   bool failed = false;
+  int retries = 0;
   for (const std::string& task : options.tasks) {
-    auto response = ask_control(
-        options.socket,
-        {.do_ = drained ? "drain" : "undrain", .task = task, .framework = options.framework});
+    const api::ControlRequest request{
+        .do_ = drained ? "drain" : "undrain", .task = task, .framework = options.framework};
+    auto response = ask_control(options.socket, request);
+    while (response && has_node_with_other_state(*response) && retries++ < kMaxDrainRetries) {
+      std::this_thread::sleep_for(kDrainRetryInterval);
+      response = ask_control(options.socket, request);
+    }
     if (!response) {
       complain(response.error().line);
       failed = true;

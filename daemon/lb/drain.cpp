@@ -1,9 +1,11 @@
 #include "daemon/lb/drain.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "cluster/core/provenance.hpp"
 #include "daemon/capabilities.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/gossip/gossip_module.hpp"
@@ -29,8 +31,12 @@ std::vector<TaskKey> find_drain_targets(const cluster::Table& view, const TaskId
 
 api::Drain describe_drain(const std::string& task, bool drained, const GossipModule& gossip) {
   api::Drain result{true, task, drained, gossip.enabled(), {}};
-  for (const UndrainedNode& node : undrained_nodes(*gossip.advertised_members())) {
+  const gossip::MemberList members = gossip.advertised_members();
+  for (const UndrainedNode& node : undrained_nodes(*members)) {
     result.ignored_by.push_back({node.address, node.outdated ? "outdated" : "daemon_down"});
+  }
+  for (const std::string& address : nodes_with_other_state(*members, gossip.self())) {
+    result.ignored_by.push_back({address, "other_state"});
   }
   return result;
 }
@@ -78,6 +84,26 @@ std::vector<UndrainedNode> undrained_nodes(std::span<const Member> members) {
       nodes.push_back({member.address(), outdated});
   }
   return nodes;
+}
+
+std::vector<std::string> nodes_with_other_state(std::span<const Member> members,
+                                                const NodeId& self) {
+  std::vector<std::string> addresses;
+  const auto own = std::ranges::find(members, self, &Member::id);
+  if (own == members.end()) return addresses;
+  const std::string_view replica = own->tag(cluster::kReplicaKey).value_or("");
+  const bool is_flagged = own->tag(cluster::kLegacyProvenanceKey) == cluster::kLegacyProvisional;
+  for (const Member& member : members) {
+    if (member.status != MemberStatus::alive || !has_capability(member, kExclusionsCapability)) {
+      continue;
+    }
+    // Release 0.4.0 has no replica tag, and rejects only a sender with the flag.
+    const auto peer = member.tag(cluster::kReplicaKey);
+    const bool accepts = peer ? cluster::accepts_records(*peer, replica, "")
+                              : !is_flagged || !member.tag(cluster::kLegacyProvenanceKey);
+    if (!accepts) addresses.push_back(member.address());
+  }
+  return addresses;
 }
 
 void add_drain_commands(Router& router, ClusterState& state, const GossipModule& gossip) {

@@ -21,6 +21,10 @@ struct UndrainedNode {
 
 /// Omits the nodes that were stopped gracefully or whose host is down, as `muster wait` does.
 std::vector<UndrainedNode> undrained_nodes(std::span<const Member> members);
+/// Returns the addresses of the live members that reject the records of `self`, because they have
+/// another kind of state or name another Mesos leader.
+std::vector<std::string> nodes_with_other_state(std::span<const Member> members,
+                                                const NodeId& self);
 
 void add_drain_commands(Router& router, ClusterState& state, const GossipModule& gossip);
 

@@ -5,6 +5,8 @@ import json
 import secrets
 import shutil
 import signal
+import socket
+import tempfile
 
 import pytest
 
@@ -30,7 +32,7 @@ key_file = "{key}"
 [metrics]
 listen = "127.0.0.{node}:61421"
 [control]
-socket = ""
+socket = "{socket}"
 [state]
 directory = "{state}"
 [dns]
@@ -89,6 +91,7 @@ class Nodes:
 
     def __init__(self, directory, stack):
         self.directory, self.stack, self.daemons = directory, stack, {}
+        self.sockets = stack.enter_context(tempfile.TemporaryDirectory(dir="/tmp"))  # a socket's path must be short
         self.key = directory / "gossip.key"
         self.key.write_text(secrets.token_hex(32))
         self.key.chmod(0o600)
@@ -96,15 +99,16 @@ class Nodes:
     def master(self, *arguments, **options):
         return self.stack.enter_context(contextlib.closing(Master(*arguments, **options)))
 
-    def start(self, node, master, join, observer="auto", program=MUSTER):
-        """`master` is None for a node without masters. `join` has node numbers or host names."""
+    def start(self, node, master, join, observer="auto", program=MUSTER, listed_first=()):
+        """`master` is None for a node without masters, and follows the addresses `listed_first`. `join` has node numbers or host names."""
         if node not in self.daemons:
             self.daemons[node] = self.stack.enter_context(Daemon(self.directory / str(node), api=f"http://127.0.0.{node}:61421"))
         daemon = self.daemons[node]
         daemon.command[0] = str(program)
-        section = f'masters = ["http://{master.address}"]\nobserver = "{observer}"' if master else ""
+        urls = [f"http://{address}" for address in (*listed_first, master.address)] if master else []
+        section = f'masters = {urls}\nobserver = "{observer}"' if master else ""
         seeds = [f"{peer}:61420" if isinstance(peer, str) else f"127.0.0.{peer}:61420" for peer in join]
-        daemon.start(CONFIG.format(node=node, mesos=section, join=seeds, key=self.key, state=daemon.state_directory))
+        daemon.start(CONFIG.format(node=node, mesos=section, join=seeds, key=self.key, state=daemon.state_directory, socket=f"{self.sockets}/{node}"))
 
     def stop(self, node):
         self.daemons[node].stop()
@@ -117,6 +121,12 @@ class Nodes:
 
     def conflict(self, node):
         return next((problem["text"] for problem in self.status(node)["problems"] if problem["kind"] == "cluster_conflict"), "")
+
+    def drain(self, node, task):
+        return run(MUSTER, "drain", "--json", "--socket", f"{self.sockets}/{node}", task)
+
+    def drained(self, node):
+        return {task["id"] for task in self.daemons[node].get("/v1/tasks") if task["reason"] == "drained"}
 
     def wait_for_files(self, node, *names):
         wait_until(lambda: all((self.daemons[node].state_directory / name).exists() for name in names), f"node {node} has saved {names}")
@@ -270,6 +280,46 @@ def test_reinstalled_node_copies_outdated_state_during_an_outage(nodes):
     nodes.wait_for_tasks(master, 12)
 
 
+def test_drain_reaches_a_node_that_did_not_restart_during_an_outage(nodes):
+    master, everyone = nodes.master(5050, "production"), (11, 12)
+    master.tasks = {"web.1": 31000, "web.2": 31001}
+    nodes.start(11, master, everyone)
+    nodes.start(12, None, everyone)
+    nodes.wait_for_tasks(master, *everyone)
+    nodes.wait_for_files(11, "state")
+    master.close()
+    nodes.daemons[11].kill()
+    wait_until(lambda: nodes.daemons[12].metric('muster_problem{kind="nodes_down"}') == 1, "the remaining node reports the failure")
+    nodes.start(11, master, everyone)
+    wait_until(lambda: len(nodes.daemons[11].get("/v1/nodes")["nodes"]) == 2, "the nodes have met")
+    wait_until(lambda: nodes.drain(11, "web.1").returncode == 0, "the drain succeeds")
+    wait_until(lambda: nodes.drained(12) == {"web.1"}, "the other node applies the drain")
+
+
+def test_drain_names_the_nodes_that_it_cannot_reach(nodes):
+    production, staging = nodes.master(5050, "production"), nodes.master(5051, "staging")
+    production.tasks = {"web.1": 31000}
+    nodes.start(11, production, (11,))
+    nodes.start(21, staging, (11, 21))
+    nodes.wait_for_tasks(production, 11)
+    wait_until(lambda: nodes.publishes(21) and len(nodes.daemons[11].get("/v1/nodes")["nodes"]) == 2, "the nodes have met")
+    done = nodes.drain(11, "web.1")
+    assert done.returncode == 3 and mentions(done.stderr, "127.0.0.21")
+    assert json.loads(done.stdout)[0]["ignored_by"] == [{"address": "127.0.0.21", "reason": "other_state"}]
+
+
+def test_foreign_master_in_the_list_does_not_split_the_cluster(nodes):
+    production, staging = nodes.master(5050, "production"), nodes.master(5051, "staging")
+    production.tasks, staging.tasks = {"web.production": 31000}, {"web.staging": 32000}
+    nodes.start(11, production, (11,))
+    nodes.wait_for_tasks(production, 11)
+    with socket.create_server(("127.0.0.1", 5052)):  # a frozen master
+        nodes.start(12, production, (11,), listed_first=(staging.address, "127.0.0.1:5052"))
+        nodes.wait_for_tasks(production, 12)
+        wait_until(lambda: nodes.status(12)["observation"].get("master") == production.address, "the standby observes the same master",
+                   detail=lambda: nodes.status(12))
+
+
 def test_missing_agent_delays_no_other_task(nodes):
     master, everyone, followers = nodes.master(5050, "production"), (11, 12, 13), (12, 13)
     master.tasks = {"web.old": 31000, "db.b": 31000}
@@ -320,7 +370,7 @@ def test_updates_reach_all_nodes_during_an_upgrade_from_0_4_0_and_a_rollback(nod
 
 @pytest.mark.parametrize("name, warns", [("muster", True), ("production", False)])
 def test_check_advises_a_cluster_name(nodes, tmp_path, name, warns):
-    config = CONFIG.format(node=11, mesos="", join=[], key=nodes.key, state=tmp_path)
+    config = CONFIG.format(node=11, mesos="", join=[], key=nodes.key, state=tmp_path, socket="")
     path = tmp_path / "muster.toml"
     path.write_text(config.replace("[gossip]", f'[gossip]\ncluster = "{name}"'))
     assert ("gossip.cluster" in run(MUSTER, "check", "--config", path).stdout) == warns
