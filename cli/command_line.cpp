@@ -205,6 +205,9 @@ class CommandTable {
     resolv.config();
     resolv.flag("--no-verify", given_.resolver.skip_verification,
                 "Install without testing the result, such as in an image build");
+    // The empty group hides this option, which only the package's scripts use.
+    resolv.flag("--upgrade", given_.resolver.is_upgrade, "Only repair an earlier release's files")
+        ->group("");
     resolv.dry_run();
     resolv.setup_json();
     resolv.root(given_.resolver.root);
@@ -285,8 +288,8 @@ class CommandTable {
                              {"status", "status --wait 60"});
     status
         .duration("--wait", given_.status_wait,
-                  "Wait at most this long until the node has joined, has current state and passes "
-                  "its self-test; the exit status ignores other problems")
+                  "Wait at most this long until the node works and uses its configuration; the "
+                  "exit status ignores failing apps and other nodes")
         ->excludes(status.flag("--ready", given_.ready, "Base the exit status on readiness only"));
     add_client("apps", "List the apps of the cluster with their health, failing ones first",
                {"apps"});

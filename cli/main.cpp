@@ -241,6 +241,7 @@ cli::SetupResult resolv(Arguments& given) {
   // Removing goes by what is there, so that it works whatever has become of the configuration.
   if (given.action == "remove") return cli::resolv_remove(given.resolver);
   const bool install = given.action == "install";
+  if (install && given.resolver.is_upgrade) return cli::resolv_upgrade(given.resolver);
   std::error_code ignored;
   const bool strict = install && std::filesystem::exists(given.config_file, ignored);
   const config::Config config =

@@ -24,14 +24,59 @@ StartLimitIntervalSec=0
 Type=oneshot
 Restart=on-failure
 RestartSec=1s
-# systemd-resolved ignores an interface without a carrier or an address.
 ExecStart=sh -c 'test -e /sys/class/net/muster-dns || ip link add muster-dns type veth peer name musterpeer'
+# systemd-resolved lists every address under the host's name, and glibc would sort link-local ones first.
+ExecStart=-ip link set musterpeer addrgenmode none
+ExecStart=-ip link set muster-dns addrgenmode none
+ExecStart=-ip -6 address flush dev musterpeer
+ExecStart=-ip -6 address flush dev muster-dns
+# It ignores an interface without a carrier or an address. This is the dummy address of RFC 7600.
 ExecStart=ip link set musterpeer up
 ExecStart=ip link set muster-dns up
-ExecStart=ip address replace 169.254.61.42/32 dev muster-dns scope site
+ExecStart=ip address replace 192.0.0.8/32 dev muster-dns scope site
+ExecStart=ip -4 address flush dev muster-dns to 169.254.0.0/16
 ExecStart=resolvectl llmnr muster-dns no
 ExecStart=resolvectl dnsovertls muster-dns no
 )";
+
+constexpr std::string_view kSetDomains = "resolvectl domain muster-dns";
+constexpr std::string_view kSetAnchors = "ExecStart=resolvectl nta muster-dns ";
+constexpr std::string_view kSetServer = "ExecStart=resolvectl dns muster-dns ";
+
+/// The variable parts of the unit.
+struct ResolvedUnitSettings {
+  std::string server;
+  std::string trust_anchors;
+  /// Each domain has a leading space. The first list can only have an additional `~.`.
+  std::string domains_if_running;
+  std::string domains_if_stopped;
+};
+
+/// A shell must not parse the domains, because it would expand `~mesos` to a home directory.
+std::string unit_text(const ResolvedUnitSettings& unit) {
+  const std::string set_domains =
+      unit.domains_if_running == unit.domains_if_stopped
+          ? std::string{kSetDomains}
+          : "sh -c 'if systemctl is-active --quiet muster; then set -- \"$$@\" \"~.\"; fi; exec " +
+                std::string{kSetDomains} + " \"$$@\"' sh";
+  // resolved_conflict() searches for the lists in this form, also in release 0.5.0.
+  const std::string summary = "# For `muster status`: if muster runs" + unit.domains_if_running +
+                              "; else" + unit.domains_if_stopped + "; fi\n";
+  return installed_file_header() + std::string{kUnitStart} + std::string{kSetAnchors} +
+         unit.trust_anchors + '\n' + summary + "ExecStart=" + set_domains +
+         unit.domains_if_stopped + '\n' + std::string{kSetServer} + unit.server +
+         "\n# systemd-resolved binds its queries to the interface.\n"
+         "ExecStart=ip route replace local " +
+         unit.server + " dev muster-dns src " + unit.server + " metric 1000\n";
+}
+
+/// Returns the text between `prefix` and the next `end`, or an empty string.
+std::string text_after(const std::string& text, std::string_view prefix, char end) {
+  const std::size_t found = text.find(prefix);
+  if (found == std::string::npos) return {};
+  const std::size_t start = found + prefix.size();
+  return text.substr(start, text.find(end, start) - start);
+}
 
 struct ResolvedValue {
   std::string scope;  // "Global", or the name of an interface
@@ -88,21 +133,24 @@ std::string routing_domains(const dns::ServerOptions& dns, bool is_daemon_runnin
   return domains + (routes_all ? " ~." : "");
 }
 
-/// systemd-resolved queries all scopes with the longest matching domain, and takes any response.
-std::string competing_domain(const HostFiles& files, const dns::ServerOptions& dns) {
-  if (dns.zone_upstreams.empty() && !has_own_upstreams(dns)) return {};
-  for (const auto& other :
-       resolved_values(files, "domain").value_or(std::vector<ResolvedValue>{})) {
-    const std::string domain = '.' + ascii_lower(trim(other.value, "~."));
-    const bool is_in_zone = std::ranges::any_of(dns.zone_upstreams, [&](const auto& zone) {
-      return domain.ends_with('.' + ascii_lower(trim(zone.first, ".")));
-    });
-    if (!is_in_zone && (domain != "." || !has_own_upstreams(dns))) continue;
-    return "the domain " + other.value + " of systemd-resolved (" + other.scope +
-           ") sends queries to other servers than " + (is_in_zone ? "dns.zones" : "dns.upstreams") +
-           " does; remove one of the two settings";
+/// Returns the servers of the longest zone that contains `domain`, or null.
+const std::vector<dns::Upstream>* zone_servers(const dns::ServerOptions& dns,
+                                               const std::string& domain) {
+  const std::vector<dns::Upstream>* servers = nullptr;
+  std::size_t longest = 0;
+  for (const auto& [zone, upstreams] : dns.zone_upstreams) {
+    const std::string suffix = '.' + ascii_lower(trim(zone, "."));
+    if (!domain.ends_with(suffix) || suffix.size() <= longest) continue;
+    longest = suffix.size();
+    servers = &upstreams;
   }
-  return {};
+  return servers;
+}
+
+/// `text` is a server as resolvectl prints it: ADDRESS[:PORT][%INTERFACE][#NAME].
+bool is_listed(const std::string& text, const std::vector<dns::Upstream>& upstreams) {
+  const auto server = dns::Upstream::parse(text.substr(0, text.find_first_of("%#")));
+  return server && std::ranges::count(upstreams, server->endpoint, &dns::Upstream::endpoint) > 0;
 }
 
 std::string tls_conflict(const HostFiles& files, const dns::ServerOptions& dns) {
@@ -127,7 +175,7 @@ std::vector<std::string> cluster_search_domains(const HostFiles& files, const st
   std::vector<std::string> found;
   for (const std::string& word : values_of(files.read(kResolvedServerList), "search")) {
     const std::string name = ascii_lower(word);
-    // The name can come from DHCP, and becomes part of a shell command.
+    // The name can come from DHCP, and becomes part of a unit's command line.
     const bool is_plain =
         name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-_.") == std::string::npos;
     const bool is_in_cluster = name.ends_with('.' + ascii_lower(trim(domain, "."))) ||
@@ -140,26 +188,39 @@ std::vector<std::string> cluster_search_domains(const HostFiles& files, const st
 void register_with_resolved(HostFiles& files, const std::string& server,
                             const dns::ServerOptions& dns) {
   const std::string header = installed_file_header();
-  std::string command = "resolvectl domain muster-dns";
-  for (const std::string& name : cluster_search_domains(files, dns.domain)) command += " ~" + name;
-  const std::string if_running = command + routing_domains(dns, true);
-  const std::string if_stopped = command + routing_domains(dns, false);
+  std::string search_domains;
+  for (const std::string& name : cluster_search_domains(files, dns.domain)) {
+    search_domains += " ~" + name;
+  }
+  const ResolvedUnitSettings unit{server, join(cluster_domains(dns), " "),
+                                  search_domains + routing_domains(dns, true),
+                                  search_domains + routing_domains(dns, false)};
   // Programs that read the server list bypass all routing, so muster must be first in that list.
   const bool reads_list = files.follow_links(kResolvConf).string().ends_with(kResolvedServerList);
   files.write(kResolvedDropIn, header + "# This file enables muster-resolved.service.\n" +
                                    (reads_list ? "[Resolve]\nDNS=\nDNS=" + server + '\n' : ""));
-  files.write(kResolvedUnit,
-              header + std::string{kUnitStart} + "ExecStart=resolvectl nta muster-dns " +
-                  join(cluster_domains(dns), " ") +
-                  "\nExecStart=sh -c 'if systemctl is-active --quiet muster; then " + if_running +
-                  "; else " + if_stopped + "; fi'\nExecStart=resolvectl dns muster-dns " + server +
-                  "\n# systemd-resolved binds its queries to the interface.\n"
-                  "ExecStart=ip route replace local " +
-                  server + " dev muster-dns src " + server + " metric 1000\n");
+  files.write(kResolvedUnit, unit_text(unit));
   files.set(kResolvedUnitLink, {FileState::Kind::link, "../muster-resolved.service"});
-  if (if_running == if_stopped) return;
-  files.write(kDaemonDropIn, header + "[Service]\nExecStartPost=-+" + if_running +
-                                 "\nExecStopPost=-+" + if_stopped + '\n');
+  if (unit.domains_if_running == unit.domains_if_stopped) return;
+  const std::string command{kSetDomains};
+  files.write(kDaemonDropIn, header + "[Service]\nExecStartPost=-+" + command +
+                                 unit.domains_if_running + "\nExecStopPost=-+" + command +
+                                 unit.domains_if_stopped + '\n');
+}
+
+void upgrade_resolved_unit(HostFiles& files) {
+  const std::string text = files.read(kResolvedUnit);
+  const std::string command{kSetDomains};
+  const ResolvedUnitSettings unit{
+      text_after(text, kSetServer, '\n'), text_after(text, kSetAnchors, '\n'),
+      text_after(text, "; then " + command, ';'), text_after(text, "; else " + command, ';')};
+  // Only the unit of 0.5.0 has all four parts.
+  if (text.find(kInstallMarker) == std::string::npos || unit.server.empty() ||
+      unit.trust_anchors.empty() || unit.domains_if_running.empty() ||
+      unit.domains_if_stopped.empty()) {
+    return;
+  }
+  files.write(kResolvedUnit, unit_text(unit));
 }
 
 std::vector<std::string> replaced_resolved_servers(const HostFiles& files) {
@@ -192,8 +253,31 @@ std::string resolved_conflict(const HostFiles& files, const dns::ServerOptions& 
     return "the domains that systemd-resolved routes to muster do not match dns.domain, dns.zones "
            "and dns.upstreams; run `muster resolv install` again";
   }
-  const std::string conflict = tls_conflict(files, dns);
-  return conflict.empty() ? competing_domain(files, dns) : conflict;
+  return tls_conflict(files, dns);
+}
+
+// systemd-resolved queries all scopes with the longest matching domain, and takes any response.
+std::string competing_resolved_domain(const HostFiles& files, const dns::ServerOptions& dns) {
+  if (!files.exists(kResolvedDropIn)) return {};
+  if (dns.zone_upstreams.empty() && !has_own_upstreams(dns)) return {};
+  const auto domains = resolved_values(files, "domain");
+  const auto servers = domains ? resolved_values(files, "dns") : std::nullopt;
+  if (!servers) return {};
+  const std::vector<dns::Upstream> own(dns.listen.begin(), dns.listen.end());
+  for (const ResolvedValue& other : *domains) {
+    const std::string domain = '.' + ascii_lower(trim(other.value, "~."));
+    const bool is_default = domain == "." && has_own_upstreams(dns);
+    const auto* const upstreams = is_default ? &dns.upstreams : zone_servers(dns, domain);
+    if (upstreams == nullptr) continue;
+    for (const auto& [scope, server] : *servers) {
+      if (scope != other.scope || is_listed(server, *upstreams) || is_listed(server, own)) continue;
+      return "the domain " + other.value + " of systemd-resolved (" + scope +
+             ") sends queries to " + server + ", which " +
+             (is_default ? "dns.upstreams" : "dns.zones") +
+             " does not list; remove one of the two settings";
+    }
+  }
+  return {};
 }
 
 bool must_forward_to_resolved(const std::vector<Endpoint>& own, const HostFiles& files) {

@@ -33,12 +33,20 @@ std::vector<std::string> cluster_search_domains(const HostFiles& files, const st
 void register_with_resolved(HostFiles& files, const std::string& server,
                             const dns::ServerOptions& dns);
 
+/// Rewrites the unit of release 0.5.0 with the same server and domains. That unit changed the
+/// address of the host's name, and let a shell expand the domains.
+void upgrade_resolved_unit(HostFiles& files);
+
 /// Returns the global servers that muster's drop-in replaces, as ADDRESS[:PORT][%INTERFACE].
 std::vector<std::string> replaced_resolved_servers(const HostFiles& files);
 
 /// Returns the reason and a fix if the registration cannot apply `dns`, or would send encrypted
 /// queries in plaintext. Otherwise returns an empty string.
 std::string resolved_conflict(const HostFiles& files, const dns::ServerOptions& dns);
+
+/// Returns a warning if a search or routing domain sends names of `dns.zones` or `dns.upstreams` to
+/// other servers as well. Otherwise returns an empty string.
+std::string competing_resolved_domain(const HostFiles& files, const dns::ServerOptions& dns);
 
 /// Returns true if the daemon (`own`) must forward to systemd-resolved instead of to its servers,
 /// because systemd-resolved uses TLS or routing domains, or resolvectl fails.

@@ -194,6 +194,14 @@ void add_network_manager_hooks(HostFiles& files, const std::string& server) {
                                  kDispatcherScript + " none dhcp4-change\n");
 }
 
+/// A running systemd-networkd has not read the package's .network file yet. It is reloaded only if
+/// it has taken muster's interface, because a reload also applies other changed files.
+constexpr const char* kRestartResolvedUnit =
+    "systemctl restart muster-resolved || exit; "
+    "if systemctl is-active --quiet systemd-networkd && "
+    "networkctl list --no-legend muster-dns | grep -qE 'configur|failed'; "
+    "then networkctl reload; systemctl restart muster-resolved; fi";
+
 Result<ResolverPlan, std::string> make_plan(const HostFiles& files) {
   auto changes = files.changes();
   if (!changes) return changes.error();
@@ -217,9 +225,9 @@ Result<ResolverPlan, std::string> make_plan(const HostFiles& files) {
   if (is_changed(kResolvedUnit) || files.exists(kResolvedUnit)) {
     // This also repairs the interface. The file decides, because the changes may be undone.
     plan.reloads.push_back({"sh", "-c",
-                            "if test -e /" + std::string{kResolvedUnit} +
-                                "; then systemctl restart muster-resolved; else ip link delete "
-                                "muster-dns || true; fi"});
+                            "if test -e /" + std::string{kResolvedUnit} + "; then " +
+                                kRestartResolvedUnit +
+                                "; else ip link delete muster-dns || true; fi"});
   }
   if (is_changed(kNetworkManagerDropIn)) {
     plan.reloads.push_back({"systemctl", "try-reload-or-restart", "NetworkManager"});
@@ -273,7 +281,23 @@ Result<ResolverPlan, std::string> plan_resolver_install(const std::filesystem::p
     register_with_resolved(files, server, dns);
     if (std::string conflict = resolved_conflict(files, dns); !conflict.empty()) return conflict;
   }
-  return make_plan(files);
+  auto plan = make_plan(files);
+  if (plan) plan->warning = competing_resolved_domain(files, dns);
+  return plan;
+}
+
+Result<ResolverPlan, std::string> plan_resolver_upgrade(const std::filesystem::path& root) {
+  HostFiles files{root};
+  upgrade_resolved_unit(files);
+  auto changes = files.changes();
+  if (!changes) return changes.error();
+  if (changes->empty() || !files.exists("run/systemd/system")) {
+    return ResolverPlan{*std::move(changes), {}};
+  }
+  // Without the interface, the unit has not run, and systemd-resolved may be stopped.
+  const std::string restart =
+      "if test -e /sys/class/net/muster-dns; then " + std::string{kRestartResolvedUnit} + "; fi";
+  return ResolverPlan{*std::move(changes), {{"systemctl", "daemon-reload"}, {"sh", "-c", restart}}};
 }
 
 Result<ResolverPlan, std::string> plan_resolver_removal(const std::filesystem::path& root) {

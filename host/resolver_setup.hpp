@@ -24,6 +24,7 @@ struct ResolverPlan {
   std::vector<FileChange> changes;
   /// Commands that make the managers read their settings, after the changes or their rollback.
   std::vector<std::vector<std::string>> reloads;
+  std::string warning = {};
 };
 
 /// Replaces any earlier registration, including those of releases 0.1.0 to 0.4.0. The plan is empty
@@ -31,6 +32,9 @@ struct ResolverPlan {
 Result<ResolverPlan, std::string> plan_resolver_install(const std::filesystem::path& root,
                                                         const std::string& server,
                                                         const dns::ServerOptions& dns);
+
+/// Updates the files of an earlier release that need it, without a change to their settings.
+Result<ResolverPlan, std::string> plan_resolver_upgrade(const std::filesystem::path& root);
 
 /// Removes the registration of any release, and keeps the changes made by others since.
 Result<ResolverPlan, std::string> plan_resolver_removal(const std::filesystem::path& root);

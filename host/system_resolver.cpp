@@ -46,6 +46,26 @@ bool uses_systemd_resolved(const HostFiles& files) {
          is_resolved_stub(first_name_server(files));
 }
 
+/// Runs a `getent` command with a new probe name in each zone. Returns nothing if it cannot run.
+std::optional<bool> look_up_probes(std::vector<std::string> command,
+                                   const std::vector<std::string>& zones) {
+  constexpr Duration kTimeout{3'000};  // a working resolver needs milliseconds
+  std::uint64_t nonce = 0;
+  fill_random(&nonce, sizeof nonce);
+  for (const std::string& zone : zones) {
+    // The nonce defeats caches, and the trailing dot skips the search domains.
+    command.push_back(std::string{dns::LoopProbe::kLookupPrefix} + std::to_string(++nonce) + '.' +
+                      zone + '.');
+  }
+  const auto output = run_program(std::move(command), {.timeout = kTimeout});
+  if (!output) return std::nullopt;
+  return output->status == 0 && std::ranges::all_of(split(output->text, "\n"), [](auto line) {
+           const auto address = IpAddress::parse(line.substr(0, line.find(' ')));
+           return address == IpAddress{dns::LoopProbe::kLookupV4} ||
+                  address == IpAddress{dns::LoopProbe::kLookupV6};
+         });
+}
+
 }  // namespace
 
 bool expects_network_manager(const HostFiles& files) {
@@ -129,26 +149,15 @@ std::string overwritten_stub_reason(const HostFiles& files) {
 }
 
 std::optional<bool> probe_system_resolver(const std::string& domain) {
-  constexpr Duration kTimeout{3'000};  // a working resolver needs milliseconds
-  std::vector<std::string> zones = cluster_search_domains(HostFiles{"/"}, domain);
+  const HostFiles files{"/"};
+  std::vector<std::string> zones = cluster_search_domains(files, domain);
   // Four lookups, because `options rotate` uses up to three servers in turn.
   const std::string own{trim(domain, ".")};
   zones.insert(zones.end(), {own, "thisdcos.directory", own, "thisdcos.directory"});
-  std::uint64_t nonce = 0;
-  fill_random(&nonce, sizeof nonce);
-  std::vector<std::string> command{"getent", "ahosts"};
-  for (const std::string& zone : zones) {
-    // The nonce defeats caches, and the trailing dot skips the search domains.
-    command.push_back(std::string{dns::LoopProbe::kLookupPrefix} + std::to_string(++nonce) + '.' +
-                      zone + '.');
-  }
-  const auto output = run_program(std::move(command), {.timeout = kTimeout});
-  if (!output) return std::nullopt;
-  return output->status == 0 && std::ranges::all_of(split(output->text, "\n"), [](auto line) {
-           const auto address = IpAddress::parse(line.substr(0, line.find(' ')));
-           return address == IpAddress{dns::LoopProbe::kLookupV4} ||
-                  address == IpAddress{dns::LoopProbe::kLookupV6};
-         });
+  const auto result = look_up_probes({"getent", "ahosts"}, zones);
+  if (result != true || !has_word(host_name_sources(files), "resolve")) return result;
+  // nss-resolve ignores resolv.conf, on which musl, Go and containers still depend.
+  return look_up_probes({"getent", "-s", "hosts:dns", "ahosts"}, zones);
 }
 
 std::string probe_failure_cause(const HostFiles& files, const dns::ServerOptions& dns) {
@@ -166,11 +175,13 @@ std::string probe_failure_cause(const HostFiles& files, const dns::ServerOptions
   const std::string first = first_name_server(files);
   if (first != own->to_string() && !uses_systemd_resolved(files)) {
     return "/etc/resolv.conf lists " + (first.empty() ? "no server" : first + " first") +
+           ", but muster listens on " + own->to_string() +
            "; run `muster resolv install` again, and stop other programs from overwriting the file";
   }
   if (uses_systemd_resolved(files) ||
       (has_word(sources, "resolve") && has_systemd_resolved(files))) {
-    return "systemd-resolved does not query muster; run `muster resolv install` again, and check "
+    return "systemd-resolved does not query muster at " + own->to_string() +
+           "; run `muster resolv install` again, and check "
            "`resolvectl status` and `journalctl -u muster-resolved`";
   }
   if (has_resolver_option(files.read(kResolvConf), "rotate")) {

@@ -67,7 +67,7 @@ bool is_resolver_installed(const HostFiles& files);
 std::string overwritten_stub_reason(const HostFiles& files);
 
 /// Looks up new names in the cluster domains with `getent`, and returns true if muster responded to
-/// all of them. Returns nothing if `getent` cannot run. Blocks for up to three seconds.
+/// all of them. Returns nothing if `getent` cannot run. Blocks for up to six seconds.
 std::optional<bool> probe_system_resolver(const std::string& domain);
 
 /// Returns the likely cause of a failed probe_system_resolver(), and a fix.

@@ -9,6 +9,8 @@ muster_pytest("hosts: resolver managers" hosts/resolver_test.py SELECT "${quick_
 muster_pytest("hosts: further resolver managers, images and a bypass" hosts/resolver_test.py
   SELECT "not (${quick_resolver_cases} or setup_of_release)" LABELS long TIMEOUT 1800)
 muster_pytest("hosts: resolver setups of earlier releases" hosts/resolver_test.py SELECT setup_of_release LABELS long TIMEOUT 1800)
+muster_pytest("hosts: no side effects with systemd-resolved" hosts/side_effects_test.py SELECT catch_all TIMEOUT 600)
+muster_pytest("hosts: no side effects with further resolvers" hosts/side_effects_test.py SELECT "not catch_all" LABELS long TIMEOUT 1800)
 set(quick_ubuntu_cases "reboot or zones or encrypted or nss_resolve")
 muster_pytest("hosts: Ubuntu's defaults and systemd-resolved" hosts/ubuntu_test.py SELECT "${quick_ubuntu_cases}" TIMEOUT 900)
 muster_pytest("hosts: further setups of systemd-resolved" hosts/ubuntu_test.py SELECT "not (${quick_ubuntu_cases})" LABELS long TIMEOUT 1200)

@@ -50,6 +50,10 @@ void print_changes(const ResolvOptions& options, const host::ResolverPlan& plan)
   for (const auto& command : plan.reloads) print("would run " + join(command, " ") + '\n');
 }
 
+void print_warning(const std::string& warning) {
+  if (!warning.empty()) print("warning: " + warning + '\n');
+}
+
 /// The host's name servers before the installation.
 struct PreviousServers {
   std::vector<dns::Upstream> servers;
@@ -144,9 +148,21 @@ SetupResult resolv_install(const ResolvOptions& options) {
     if (!failure.empty()) return roll_back(options, *plan, failure);
   }
   print_changes(options, *plan);
+  print_warning(plan->warning);
   if (options.dry_run && !plan->changes.empty()) return {kGood, true};
   print(std::string{"the resolver "} + (plan->changes.empty() ? "already" : "now") +
         " uses muster (" + server + ")\n");
+  return {kGood, !plan->changes.empty()};
+}
+
+SetupResult resolv_upgrade(const ResolvOptions& options) {
+  const auto plan = host::plan_resolver_upgrade(options.root);
+  if (!plan) return complain("cannot update the resolver's files: " + plan.error());
+  if (!options.dry_run) {
+    if (const auto done = host::apply_changes(plan->changes); !done) return complain(done.error());
+    reload_managers(options, *plan);
+  }
+  print_changes(options, *plan);
   return {kGood, !plan->changes.empty()};
 }
 
@@ -177,6 +193,7 @@ int resolv_check(const ResolvOptions& options) {
               " resolves correctly only with a trailing dot, because the search domains are "
               "tried first; set `options ndots:1` in resolv.conf";
   }
+  print_warning(host::competing_resolved_domain(files, options.dns));
   print((failure.empty() ? name + " resolves: this host uses muster for DNS" : failure) + '\n');
   return failure.empty() ? kGood : kTrouble;
 }

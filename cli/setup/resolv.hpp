@@ -18,6 +18,7 @@ struct ResolvOptions {
   dns::ServerOptions dns = {};
   bool skip_verification = false;
   bool dry_run = false;
+  bool is_upgrade = false;  // selects resolv_upgrade()
 
   // Tests replace the host with these. Under another root, no real program or lookup is run.
   std::filesystem::path root = "/";
@@ -36,6 +37,10 @@ void print_file_changes(const std::vector<host::FileChange>& changes, bool dry_r
 /// and, if the daemon runs, that cluster names resolve; otherwise restores the previous settings
 /// and returns kFailed. Returns kUsage if muster does not listen on port 53.
 SetupResult resolv_install(const ResolvOptions& options);
+
+/// Repairs the registration of an earlier release; the package runs it. Like resolv_remove(), it
+/// uses no option that comes from the configuration.
+SetupResult resolv_upgrade(const ResolvOptions& options);
 
 /// Undoes resolv_install() of any release. Uses no option that comes from the configuration.
 SetupResult resolv_remove(const ResolvOptions& options);

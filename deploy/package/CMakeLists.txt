@@ -59,7 +59,7 @@ install(FILES muster.service muster-netns.service muster-netns.socket DESTINATIO
 install(FILES muster-docker.service muster-docker.timer DESTINATION lib/systemd/system COMPONENT server)
 install(TARGETS muster-edge-certs DESTINATION libexec COMPONENT server)
 install(TARGETS muster-cni DESTINATION libexec/cni COMPONENT server)  # where runtimes look for plugins
-install(FILES 05-muster.network DESTINATION lib/systemd/network COMPONENT server)
+install(FILES 0-muster.network DESTINATION lib/systemd/network COMPONENT server)
 install(FILES NetworkManager.conf DESTINATION lib/NetworkManager/conf.d RENAME muster.conf COMPONENT server)
 install(FILES muster-edge.service muster-edge.path muster-edge-start.service
   muster-edge-certs.service muster-edge-certs-watch.service muster-edge-certs.path muster-edge-certs.timer

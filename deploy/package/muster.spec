@@ -41,6 +41,7 @@ if [ "$1" = 1 ]; then
   ! has_systemd || systemctl daemon-reload
   echo "muster: set mesos.masters in /etc/muster/muster.toml, then run: systemctl enable --now muster"
 else
+  upgrade_resolver_files /usr/bin/muster
   restart_certificate_watcher
   require_valid_configuration /usr/bin/muster "run: systemctl restart muster" || exit 1
   restart_if_running

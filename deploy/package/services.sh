@@ -69,6 +69,12 @@ restart_if_running() {
   $invoke $action muster.service >/dev/null 2>&1 || report_failed_restart
 }
 
+# Repairs the files that `muster resolv install` of an earlier release wrote. Usage: upgrade_resolver_files PROGRAM
+upgrade_resolver_files() {
+  [ -e /etc/systemd/system/muster-resolved.service ] || return 0
+  "$1" resolv install --upgrade | grep -v '^wrote ' >&2 || true
+}
+
 # An upgrade stops the watcher of the ingress certificates, which must return even if the upgrade then fails.
 restart_certificate_watcher() {
   has_systemd && systemctl is-active --quiet muster-edge.service || return 0

@@ -15,7 +15,7 @@ from testkit.images import muster_deb
 from testkit.lan import BACKEND, DNS_SERVER, WEB_NAME
 
 FILES = """usr/share/muster/muster.toml usr/bin/muster usr/libexec/muster-netns usr/libexec/muster-edge-certs usr/libexec/muster-ipset
-usr/libexec/cni/muster-cni lib/systemd/network/05-muster.network usr/lib/NetworkManager/conf.d/muster.conf
+usr/libexec/cni/muster-cni lib/systemd/network/0-muster.network usr/lib/NetworkManager/conf.d/muster.conf
 lib/systemd/system/muster.service lib/systemd/system/muster-edge.service lib/systemd/system/muster-netns.service
 lib/systemd/system/muster-netns.socket lib/systemd/system/muster-ipset.service lib/systemd/system/muster-ipset.socket
 lib/systemd/system/muster-docker.service lib/systemd/system/muster-docker.timer

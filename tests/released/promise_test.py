@@ -28,6 +28,7 @@ from testkit.cluster import Cluster  # noqa: E402
 HERE = pathlib.Path(__file__).resolve().parent
 LIMIT = 60  # seconds until a cluster exposes all recorded values, even on a busy machine
 # The keys of these objects are DNS names, which vary between clusters.
+RENAMED_FILES = {"/lib/systemd/network/05-muster.network": "/lib/systemd/network/0-muster.network"}  # in 0.6.0
 DNS_NAME_KEYS = re.compile(r"\.Records\.(As|AAAAs|SRVs|PTRs)\.[^.]+")
 PATHS = ("v1/status", "v1/vips", "v1/tasks", "v1/nodes", "v1/records", "v1/changes", "v1/version", "v1/config", "v1/enumerate",
          "v1/axfr", "v1/hosts/web.marathon.mesos", "v1/services/_web._tcp.marathon.mesos", "healthz", "readyz",
@@ -225,7 +226,7 @@ def compare(build, state, recorded, current):
     gone += [f"muster.toml: {key} is gone" for key in recorded["defaults"] if key not in known]
     gone += differing("muster.toml: the default of", {key: value for key, value in recorded["defaults"].items() if value and key in known}, known)
     gone += differing("exit status without a daemon: muster", recorded["lonely"], current["lonely"])
-    gone += [f"the package: {file} is gone" for file in sorted(set(recorded["package"]) - set(current["package"]))]
+    gone += [f"the package: {file} is gone" for file in sorted({RENAMED_FILES.get(file, file) for file in recorded["package"]} - set(current["package"]))]
     gone += [f"saved state: {record} is gone" for record in sorted(set(recorded["state"]) - set(served_records(build, state, recorded["state"])))]
     return gone + missing_interfaces(recorded, current) + differing("exit status with a daemon: muster", recorded["statuses"], current["statuses"])
 

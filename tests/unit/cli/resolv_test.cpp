@@ -456,29 +456,63 @@ TEST_CASE("resolv install: refuses a link to a disabled systemd-resolved") {
   CHECK(host.tree() == files);
 }
 
-TEST_CASE("resolv install: refuses what systemd-resolved would bypass or send in plaintext") {
+TEST_CASE("resolv install: refuses plaintext for encrypted queries, and warns of other servers") {
   struct Row {
-    std::string domains, tls_mode, upstream;
+    std::string domains, tls_mode, upstream, link_servers;
     int status;
+    bool has_warning;
   };
-  const std::vector<Row> rows{{"example ~. ~othercorp.example", "yes", "", kGood},
-                              {"Corp.Example", "no", "", kFailed},
-                              {"~a.corp.example", "no", "", kFailed},
-                              {"example", "no", "192.0.2.9", kGood},
-                              {"~.", "no", "192.0.2.9", kFailed},
-                              {"", "opportunistic", "192.0.2.9", kFailed},
-                              {"", "yes", "tls://192.0.2.9", kGood},
-                              {"~.", "yes", "127.0.0.53", kGood}};
+  const std::vector<Row> rows{
+      {"example ~. ~othercorp.example", "yes", "", "192.0.2.1", kGood, false},
+      {"Corp.Example", "no", "", "192.0.2.1", kGood, true},
+      {"Corp.Example", "no", "", "192.0.2.8", kGood, false},
+      {"~a.corp.example", "no", "", "192.0.2.8 192.0.2.1", kGood, true},
+      {"example", "no", "192.0.2.9", "192.0.2.1", kGood, false},
+      {"~.", "no", "192.0.2.9", "192.0.2.1", kGood, true},
+      {"~.", "no", "192.0.2.9", "192.0.2.9", kGood, false},
+      {"", "opportunistic", "192.0.2.9", "192.0.2.1", kFailed, false},
+      {"", "yes", "tls://192.0.2.9", "192.0.2.1", kGood, false},
+      {"~.", "yes", "127.0.0.53", "192.0.2.1", kGood, false}};
   for (const Row& row : rows) {
     CAPTURE(row.domains);
     CAPTURE(row.upstream);
-    FakeHost host{merged(resolved_host(), resolvectl(row.domains, row.tls_mode))};
+    FakeHost host{merged(resolved_host(), resolvectl(row.domains, row.tls_mode, row.link_servers))};
     host.options.dns.zone_upstreams["corp.example"] = {*dns::Upstream::parse("192.0.2.8")};
     if (!row.upstream.empty()) host.options.dns.upstreams = {*dns::Upstream::parse(row.upstream)};
     CHECK(host.install() == row.status);
     CHECK(host.conflict().empty());
+    const host::HostFiles files{host.options.root};
+    CHECK(host::competing_resolved_domain(files, host.options.dns).empty() != row.has_warning);
     host.options.dns.zone_upstreams.clear();
     CHECK(host.conflict().empty() == (row.status == kFailed));
+  }
+}
+
+TEST_CASE(
+    "resolv: an upgrade rewrites the unit of release 0.5.0, and no shell parses its domains") {
+  const std::string domains = " ~mesos ~thisdcos.directory ~thisdcos.global ~spartan ~zk";
+  for (const bool has_upstreams : {false, true}) {
+    FakeHost host{resolved_host()};
+    if (has_upstreams) host.options.dns.upstreams = {*dns::Upstream::parse("192.0.2.9")};
+    REQUIRE(host.install() == kGood);
+    const Tree installed = host.tree();
+    for (const std::string_view line : split(installed.at(host::kResolvedUnit), "\n")) {
+      if (line.starts_with("ExecStart=sh")) CHECK(line.find("mesos") > line.rfind('\''));
+    }
+    CHECK_FALSE(resolv_upgrade(host.options).changed);
+
+    std::string unit = host::installed_file_header();
+    unit +=
+        "ExecStart=ip address replace 169.254.61.42/32 dev muster-dns scope site\n"
+        "ExecStart=resolvectl nta muster-dns mesos thisdcos.directory thisdcos.global spartan zk\n"
+        "ExecStart=sh -c 'if systemctl is-active --quiet muster; then resolvectl domain muster-dns";
+    unit.append(domains).append(has_upstreams ? " ~." : "");
+    unit.append("; else resolvectl domain muster-dns").append(domains);
+    unit += "; fi'\nExecStart=resolvectl dns muster-dns 127.0.0.1\n";
+    host.put({{host::kResolvedUnit, unit}});
+    CHECK(host.conflict().empty());
+    CHECK(resolv_upgrade({.root = host.options.root}).changed);
+    CHECK(host.tree() == installed);
   }
 }
 
