@@ -192,11 +192,13 @@ std::optional<std::int64_t> Section::whole_number(std::string_view key, std::int
                                                   Help help) {
   const toml::node* node = find(key, help, std::move(fallback));
   if (node == nullptr) return std::nullopt;
-  const auto* value = node->as_integer();
-  if (value == nullptr || **value < low || **value > high) {
+  // Templates, such as those of Ansible 2.14, turn computed numbers into strings.
+  const auto value = node->is_string() ? parse_number<std::int64_t>(**node->as_string())
+                                       : node->value_exact<std::int64_t>();
+  if (!value || *value < low || *value > high) {
     fail(*node, key, "an integer from " + std::to_string(low) + " to " + std::to_string(high));
   }
-  return **value;
+  return value;
 }
 
 void Section::duration(std::string_view key, Duration low, Duration high, Duration& out,

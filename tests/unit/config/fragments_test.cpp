@@ -73,5 +73,15 @@ TEST_CASE_FIXTURE(Installation, "conf.d: a reload keeps the other keys of a dele
   CHECK(keys_needing_restart(running, next) == std::vector<std::string>{"dns.workers"});
 }
 
+TEST_CASE("an integer may be quoted, as templates write it") {
+  const Installation installation;
+  installation.add("a.toml", "dns.workers = \"4\"\n");
+  CHECK(load_config(installation.main, {}).dns.workers == 4);
+  for (const std::string value : {"\"65\"", "\"4x\"", "\"\"", "4.0", "true"}) {
+    installation.add("a.toml", "dns.workers = " + value);
+    CHECK(installation.error().find("dns.workers") != std::string::npos);
+  }
+}
+
 }  // namespace
 }  // namespace muster::config
