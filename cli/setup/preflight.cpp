@@ -236,6 +236,7 @@ int preflight(const std::string& config_file, bool json,
     }
   }
   check_address(given, out);
+  show_section("ports for other nodes", advise_on_task_ports(given), out);
   const bool overlay_works = show_section("overlay networks", check_networks(given), out);
   const std::vector<PreflightResult> docker = check_docker(given);
   const bool docker_works = show_section("docker", docker, out);

@@ -16,6 +16,9 @@ void add_findings(PreflightResult::Level level, const std::vector<network::PathP
 /// Names the firewall chains that would drop the VIP connections of a container on a new bridge.
 std::vector<PreflightResult> advise_on_vip_firewall(const config::Config&,
                                                     const std::string& driver);
+/// Names the firewall chains that accept another node's gossip, but drop its connections to the
+/// Mesos agent or to tasks.
+std::vector<PreflightResult> advise_on_task_ports(const config::Config&);
 /// Returns the options of `muster network` that come from the configuration.
 NetworkOptions network_options(const config::Config&);
 /// Returns the daemon's description of this node's networks, which is empty if it is unreadable.

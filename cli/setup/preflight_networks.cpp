@@ -6,6 +6,7 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "api/networks.hpp"
+#include "base/io/firewall/obstacle.hpp"
 #include "base/io/kernel_features.hpp"
 #include "base/io/netlink.hpp"
 #include "base/io/process.hpp"
@@ -201,6 +202,19 @@ void check_routes(const Config& config, std::vector<PreflightResult>& found) {
   }
 }
 
+/// Returns addresses that other nodes may have: the seeds, and a neighbor of `own`.
+std::vector<IpAddress> likely_peers(const Config& config, const IpAddress& own) {
+  std::vector<IpAddress> peers;
+  for (const std::string& seed : config.gossip.join) {
+    const auto peer = Endpoint::parse(seed);
+    if (peer && peer->address != own && peer->address.family() == own.family()) {
+      peers.push_back(peer->address);
+    }
+  }
+  if (own.is_v4()) peers.push_back(network::v4_from_number(network::v4_to_number(own) ^ 1U));
+  return peers;
+}
+
 }  // namespace
 
 void add_findings(PreflightResult::Level level, const std::vector<network::PathProblem>& problems,
@@ -236,6 +250,35 @@ std::vector<PreflightResult> advise_on_vip_firewall(const Config& config,
     const network::AcceptRule rule{"-m conntrack --ctorigdst " + range, "ct original " + match};
     add_findings(PreflightResult::Level::advice,
                  network::check_firewall({{description, packet, {rule}}}, true), advice);
+  }
+  return advice;
+}
+
+std::vector<PreflightResult> advise_on_task_ports(const Config& config) {
+  constexpr std::uint16_t kFirstTaskPort = 31'000;  // the default of Mesos
+  std::vector<PreflightResult> advice;
+  const auto own = config.node.own();
+  if (!own || !config.gossip.enabled) return advice;
+  const std::uint16_t gossip_port =
+      config.gossip.listen ? config.gossip.listen->port.number() : config::kGossipPort;
+  for (const IpAddress& peer : likely_peers(config, *own)) {
+    const auto route = firewall::find_egress(peer);
+    if (!route || route->link == "lo") continue;
+    const auto flow = [&](const std::string& description, std::uint16_t port,
+                          const network::AcceptRule& rule) {
+      return network::RequiredFlow{
+          description, {peer, *own, route->link, {}, Protocol::tcp, port}, {rule}};
+    };
+    // A firewall that drops this address's gossip too may just not count it as a node.
+    if (!network::check_firewall({flow("gossip", gossip_port, {})}).empty()) continue;
+    const std::string agent_port = std::to_string(config.node.agent_port());
+    const auto problems = network::check_firewall(
+        {flow("other nodes' connections to the Mesos agent", config.node.agent_port(),
+              {"-p tcp --dport " + agent_port, "tcp dport " + agent_port}),
+         flow("other nodes' connections to tasks", kFirstTaskPort,
+              {"-p tcp --dport 31000:32000", "tcp dport 31000-32000"})});
+    add_findings(PreflightResult::Level::advice, problems, advice);
+    break;
   }
   return advice;
 }

@@ -91,6 +91,20 @@ def test_check_gives_advice_on_vip_connections_until_a_rule_accepts_them(node_wi
     assert "drops VIP connections" not in node.muster("check").stdout
 
 
+@pytest.mark.parametrize("script, blocking_chains", [("true", set()), (UFW, {"ip filter INPUT"}), (NFTABLES, {"inet host input"}),
+                                                     ("iptables -P INPUT DROP; iptables -A INPUT -i lo -j ACCEPT", set())],
+                         ids=["none", "ufw", "nftables", "unknown_nodes"])
+def test_check_gives_advice_on_closed_task_ports(node_without_daemon, script, blocking_chains):
+    node = node_without_daemon
+    node.sh("nft flush ruleset\n" + script)
+    advice = re.findall(r"firewall chain (\S+ \S+ \S+) drops other nodes' connections.*\n.*run: (.*)", node.muster("check").stdout)
+    assert {chain for chain, _ in advice} == blocking_chains
+    for _, command in advice:
+        assert mentions(command, str(AGENT_PORT), "31000")
+        node.sh(command)
+    assert "drops other nodes' connections" not in node.muster("check").stdout
+
+
 @pytest.mark.parametrize("firewall, list_input_chain", [("docker_and_ufw", "iptables -S INPUT"), ("nftables", "nft list chain inet host input")],
                          ids=["iptables", "nftables"])
 def test_forward_accept_opens_the_firewall_and_cleanup_restores_it(firewall, list_input_chain):
