@@ -93,6 +93,9 @@ std::optional<std::vector<ResolvedValue>> resolved_values(const HostFiles& files
   std::string scope;
   for (const std::string_view word : split(*output)) {  // "Global: a b", "Link 2 (eth0): c"
     if (word.ends_with(':')) {
+      // The two words before an interface's name are not values of the previous scope.
+      const bool follows_link = values.size() >= 2 && values[values.size() - 2].value == "Link";
+      if (word.starts_with('(') && follows_link) values.resize(values.size() - 2);
       scope = trim(word, "():");
     } else if (scope != kResolvedInterface) {
       values.push_back({scope, std::string{word}});

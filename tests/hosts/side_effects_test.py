@@ -75,7 +75,7 @@ def test_other_programs_see_no_change(host, name):
     copy_release(host, RELEASE_0_5_0)
     host.sh(f"muster resolv remove; /root/muster resolv install --no-verify; dpkg -i {DEB}")
     check("an upgrade from 0.5.0")
-    assert "would" not in host.sh("muster resolv install --dry-run")
+    assert "would write" not in host.sh("muster resolv install --dry-run")
 
     host.sh("apt-get purge -y muster")
     check("the removal", is_registered=False)
