@@ -15,6 +15,17 @@ std::string explain_probe(Protocol protocol, const Endpoint& destination, const 
                 " in `nft list ruleset`, `iptables-legacy-save` and `ip route show table all`");
 }
 
+/// Returns the failure if a firewall blocks the probe's backend even without a VIP. That backend
+/// has an ephemeral port on the node's own address, so real VIPs may still work.
+std::optional<std::string> explain_blocked_backend(Protocol protocol, const Endpoint& backend) {
+  const auto obstacle =
+      firewall::ObstacleFinder{}.find({protocol, backend.address, backend, backend});
+  if (!obstacle || !obstacle->starts_with("firewall chain")) return std::nullopt;
+  return "VIPs cannot be tested, because the self-test's connections to this node's own address " +
+         backend.address.to_string() + " fail: " + obstacle->substr(0, obstacle->find(';')) +
+         "; accept loopback traffic in that chain, with a rule such as `iif lo accept`";
+}
+
 /// A probe that cannot run does not hide the failure of another.
 Check check_vips(const Plan& plan) {
   Check result;
@@ -24,6 +35,9 @@ Check check_vips(const Plan& plan) {
     if (echoed) continue;
     result = Check::skipped(echoed.error().message());
     if (is_shortage(echoed.error())) continue;
+    if (auto failure = explain_blocked_backend(vip.protocol, probe.backend->endpoint())) {
+      return Check::failure(*std::move(failure));
+    }
     return Check::failure(
         std::string{vip.protocol == Protocol::tcp ? "TCP connections" : "UDP packets"} +
         " from this host to " + (vip.endpoint.address.is_v4() ? "IPv4" : "IPv6") +
