@@ -48,14 +48,15 @@ std::vector<std::string> missing_listeners(const Config& config,
 }  // namespace
 
 void check_address(const AddressHealth& health, HealthReport& report) {
-  if (!health.move_error.empty()) return report.fail("address", health.move_error);
+  if (!health.move_error.empty()) return report.fail("address", health.move_error, Gate::closed);
   if (!health.missing.empty()) {
     const auto to_text = [](const IpAddress& address) { return address.to_string(); };
     return report.fail("address",
                        "No interface has the node address " + join(health.missing, ", ", to_text) +
                            (health.configured ? "; assign the address, or correct node.address "
                                                 "and restart the daemon"
-                                              : "; check the network interface and DHCP"));
+                                              : "; check the network interface and DHCP"),
+                       Gate::closed);
   }
   if (health.missing_listeners.empty()) return;
   report.warn("address", "No interface has the listen address " +

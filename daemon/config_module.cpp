@@ -57,13 +57,21 @@ ConfigHealth validate_file(const Config& running, const std::function<Config()>&
 }  // namespace
 
 void check_config(const ConfigHealth& health, HealthReport& report) {
+  const auto warn = [&report](const std::string& text) {
+    report.warn("config", text, Gate::closed);
+  };
   if (!health.start_error.empty()) {
-    report.warn("config", "The daemon would fail to start with its configuration file: " +
-                              health.start_error);
+    warn("The daemon would fail to start with its configuration file: " + health.start_error);
   } else if (!health.reload_error.empty()) {
-    report.warn("config", "The configuration was not reloaded: " + health.reload_error);
+    warn("The configuration was not reloaded: " + health.reload_error);
   } else if (!health.path_error.empty()) {
-    report.warn("config", "The daemon cannot use a configured path: " + health.path_error);
+    warn("The daemon cannot use a configured path: " + health.path_error);
+  }
+  if (health.has_unvalidated_change) {
+    report.pending.emplace_back("the changed configuration has not been validated yet");
+  } else if (!health.restart_pending.empty()) {
+    report.pending.push_back("the change of " + join(health.restart_pending) +
+                             " is not in use yet; run `systemctl restart muster`");
   }
 }
 
@@ -81,7 +89,7 @@ void ConfigModule::start(TaskGroup& tasks) {
   // A pipe, such as /dev/stdin, cannot be read again.
   if (std::filesystem::is_other(source.name, ignored)) return;
   last_source_ = source;
-  tasks.spawn(runtime_.checks.repeat({"config", kFileCheckInterval},
+  tasks.spawn(runtime_.checks.repeat({"config", kFileCheckInterval, {HostEvent::gate}},
                                      [this](CheckRun& run) { return watch(run); }));
 }
 
@@ -95,6 +103,7 @@ asio::awaitable<void> ConfigModule::watch(CheckRun& run) {
     last_source_ = std::move(source);
     next_validation_ = {};
     health_.reload_error.clear();
+    health_.has_unvalidated_change = true;
     co_return;
   }
   const bool failing = !health_.start_error.empty() || !health_.path_error.empty();

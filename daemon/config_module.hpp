@@ -18,6 +18,7 @@ struct ConfigHealth {
   std::string reload_error = {};      // why the last reload of this file was rejected
   std::string path_error = {};        // a path that the sandbox forbids, or an invalid CA bundle
   api::Strings restart_pending = {};  // the keys on disk that only a restart applies
+  bool has_unvalidated_change = false;
 };
 
 void check_config(const ConfigHealth& health, HealthReport& report);

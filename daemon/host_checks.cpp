@@ -49,44 +49,69 @@ asio::awaitable<void> HostChecks::run_check(
     CheckSchedule schedule, std::function<void(CheckRun&)> check,
     std::function<asio::awaitable<void>(CheckRun&)> async_check) {
   asio::steady_timer pause{co_await asio::this_coro::executor};
-  Subscriber& self = subscribers_.emplace_back(Subscriber{schedule.wake_on, std::move(pause)});
-  prometheus::Gauge& last_success = last_success_.Add({{"check", schedule.name}});
-  prometheus::Gauge& duration = duration_.Add({{"check", schedule.name}});
+  Subscriber& self = subscribers_.emplace_back(Subscriber{schedule, std::move(pause)});
+  const bool is_periodic = schedule.period != kOnDemand;
+  const prometheus::Labels labels{{"check", schedule.name}};
+  prometheus::Gauge* const last_success = is_periodic ? &last_success_.Add(labels) : nullptr;
+  prometheus::Gauge* const duration = is_periodic ? &duration_.Add(labels) : nullptr;
+  if (!is_periodic) co_await wait_for_turn(self, TimePoint::max(), TimePoint{});
   for (;;) {
     co_await leave_if_cancelled();
-    self.has_event = false;
+    self.has_event = self.needs_refresh = false;
     CheckRun run{thread_};
     const TimePoint began = Clock::now();
+    self.latest_start = began;
     if (check) {
       run.run_here([&] { check(run); });
     } else {
       co_await async_check(run);
     }
     const TimePoint ended = Clock::now();
-    duration.Set(std::chrono::duration<double>{ended - began}.count());
-    if (!run.failed_) last_success.SetToCurrentTime();
-
+    self.result_start = began;
     const TimePoint earliest = ended + run.cpu_time_ * kUrgentCostFactor;
-    if (!self.has_event) {
-      self.pause.expires_at(run.next_pause_
-                                ? ended + *run.next_pause_
-                                : std::max<TimePoint>(ended + schedule.period,
-                                                      ended + run.cpu_time_ * kPeriodicCostFactor));
-      (void)co_await self.pause.async_wait(kToken);  // notify() also ends the wait
-      co_await leave_if_cancelled();
+    TimePoint due = TimePoint::max();
+    if (is_periodic) {
+      duration->Set(std::chrono::duration<double>{ended - began}.count());
+      if (!run.failed_) last_success->SetToCurrentTime();
+      due = ended + std::max<Clock::duration>(schedule.period, run.cpu_time_ * kPeriodicCostFactor);
     }
-    if (const TimePoint now = Clock::now(); now < earliest) {
-      co_await sleep_for(std::chrono::ceil<Duration>(earliest - now));
+    if (run.next_pause_) due = ended + *run.next_pause_;
+    co_await wait_for_turn(self, due, earliest);
+  }
+}
+
+asio::awaitable<void> HostChecks::wait_for_turn(Subscriber& self, TimePoint due,
+                                                TimePoint earliest) {
+  for (;;) {
+    TimePoint until = self.has_event ? earliest : std::max(due, earliest);
+    if (self.needs_refresh) {
+      until = std::min(until, self.latest_start.value_or(TimePoint{}) + kMinRefreshInterval);
     }
+    self.pause.expires_at(until);
+    const auto [error] = co_await self.pause.async_wait(kToken);  // events also end the wait
+    co_await leave_if_cancelled();
+    if (!error) break;
   }
 }
 
 void HostChecks::notify(HostEvent event) {
   for (Subscriber& subscriber : subscribers_) {
-    if (std::ranges::count(subscriber.events, event) == 0) continue;
+    if (std::ranges::count(subscriber.schedule.wake_on, event) == 0) continue;
     subscriber.has_event = true;
     subscriber.pause.cancel();
   }
+}
+
+std::vector<std::string> HostChecks::refresh(TimePoint since) {
+  std::vector<std::string> outdated;
+  for (Subscriber& subscriber : subscribers_) {
+    if (std::ranges::count(subscriber.schedule.wake_on, HostEvent::gate) == 0) continue;
+    if (subscriber.result_start < since) outdated.push_back(subscriber.schedule.name);
+    if (subscriber.latest_start >= since) continue;
+    subscriber.needs_refresh = true;
+    subscriber.pause.cancel();
+  }
+  return outdated;
 }
 
 asio::awaitable<void> HostChecks::watch_kernel() {

@@ -27,7 +27,11 @@ enum class HostEvent : std::uint8_t {
   link,
   address,
   firewall,  // another program's nftables rules; reported only while the load balancer runs
+  gate,      // `muster status --wait` needs a current result; see HostChecks::refresh()
 };
+
+/// The period of a check that runs only after an event or CheckRun::repeat_in(). It has no metrics.
+inline constexpr Duration kOnDemand{0};
 
 struct CheckSchedule {
   std::string name;  // the label `check` of the metrics
@@ -87,6 +91,9 @@ class HostChecks {
   /// The same for runs after an event or after CheckRun::repeat_in().
   static constexpr int kUrgentCostFactor = 50;
 
+  /// refresh() must not wait for the CPU limit, so this interval between runs applies instead.
+  static constexpr Duration kMinRefreshInterval{500};
+
   explicit HostChecks(prometheus::Registry& registry);
 
   /// Calls `check(CheckRun&)` immediately, and then on schedule until it is cancelled. `check`
@@ -101,6 +108,9 @@ class HostChecks {
   }
 
   void notify(HostEvent event);
+  /// Returns the names of the checks with HostEvent::gate whose latest result comes from a run that
+  /// began before `since`, and makes them run again.
+  std::vector<std::string> refresh(TimePoint since);
   /// Passes the kernel's link and address events to notify() until it is cancelled.
   boost::asio::awaitable<void> watch_kernel();
   /// Waits for the work of cancelled checks.
@@ -108,10 +118,17 @@ class HostChecks {
 
  private:
   struct Subscriber {
-    std::vector<HostEvent> events;
+    CheckSchedule schedule;
     boost::asio::steady_timer pause;
-    bool has_event = false;  // since the start of the latest run
+    bool has_event = false;                      // since the start of the latest run
+    bool needs_refresh = false;                  // likewise
+    std::optional<TimePoint> latest_start = {};  // of any run
+    std::optional<TimePoint> result_start = {};  // of a run that has ended
   };
+
+  /// Waits until `due` or an event, but at least until `earliest`. refresh() ends both waits.
+  static boost::asio::awaitable<void> wait_for_turn(Subscriber& self, TimePoint due,
+                                                    TimePoint earliest);
 
   /// Exactly one of the two functions is set.
   boost::asio::awaitable<void> run_check(

@@ -41,7 +41,7 @@ class Module {
 
   /// Sets the module's section of /v1/status.
   virtual void add_status(api::Status& /*status*/, TimePoint /*now*/) const {}
-  /// Reports the current problems. It runs once a second.
+  /// Reports the current problems. It runs at least once a second.
   virtual void check_health(HealthReport&) {}
   /// Appends the reasons why /readyz must fail.
   virtual void check_readiness(std::vector<std::string>& /*reasons*/) const {}

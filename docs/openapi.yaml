@@ -73,6 +73,11 @@ paths:
       operationId: getStatus
       tags: [Health]
       summary: Read the node's status
+      parameters:
+        - name: max_check_age_ms
+          in: query
+          description: Repeats older checks of the configuration, resolver, upstreams and Marathon. `waiting_for` lists them until they end.
+          schema: {type: integer, minimum: 0}
       responses:
         "200":
           description: Status of the node, whether or not it is ready.

@@ -179,6 +179,15 @@ std::string show_status(const api::Status& status) {
   return show_problems(status) + (status.problems.empty() ? "" : "\n") + table(rows);
 }
 
+/// Returns the request for a status whose checks have all run after `start`.
+std::string gate_path(TimePoint start) {
+  // Without a margin, a slower request would outdate the checks that the first one has started.
+  constexpr Duration kMargin{100};
+  const auto elapsed = std::chrono::floor<Duration>(Clock::now() - start);
+  const Duration age = elapsed < kMargin ? elapsed : elapsed + kMargin;
+  return "/v1/status?max_check_age_ms=" + std::to_string(age.count());
+}
+
 }  // namespace
 
 std::string show_problems(const api::Status& status) {
@@ -204,15 +213,17 @@ int status(const Target& target, bool readiness_only) {
 
 int wait_for_node(const Target& target, unsigned seconds) {
   constexpr Duration kRetryInterval{250};
-  const TimePoint deadline = Clock::now() + std::chrono::seconds{seconds};
+  const TimePoint start = Clock::now();
+  const TimePoint deadline = start + std::chrono::seconds{seconds};
   for (;; std::this_thread::sleep_for(kRetryInterval)) {
-    const auto response = ask_daemon(target, "/v1/status");
+    const auto response = ask_daemon(target, seconds == 0 ? "/v1/status" : gate_path(start));
     const bool is_last = Clock::now() >= deadline;
     if (!response && is_last) return complain(response.error().line);
     if (!response) continue;
     const auto node = api::from_json<api::Status>(*response);
     const api::Strings causes = node.waiting_for.value_or(
-        api::Strings{"the daemon still runs version " + node.version + "; restart it"});
+        api::Strings{"the daemon still runs version " + node.version +
+                     "; restart it, but only if `muster check-config` succeeds"});
     if (!causes.empty() && !is_last) continue;
     target.json ? print_json(*response) : print(show_status(node));
     if (causes.empty()) return kGood;

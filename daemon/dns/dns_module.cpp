@@ -11,6 +11,7 @@
 #include "daemon/cluster_state.hpp"
 #include "daemon/dns/dns_status.hpp"
 #include "daemon/dns/mesos_dns_api.hpp"
+#include "daemon/dns/upstream_probe.hpp"
 #include "daemon/lb/lb_module.hpp"
 #include "daemon/lb/listings.hpp"
 #include "dns/io/bypass_table.hpp"
@@ -29,6 +30,8 @@ constexpr Duration kUpstreamInterval{5'000};   // each check reads two small fil
 constexpr Duration kResolvedInterval{30'000};  // each check runs resolvectl three times
 /// Shorter than the problem's grace period, so that a single failed probe is not reported.
 constexpr Duration kResolverInterval{8'000};
+/// After a new failure, which closes the gate, but may be due to a restart.
+constexpr Duration kResolverRecheckInterval{1'000};
 constexpr Duration kBypassInterval{2'000};
 constexpr Duration kQueuePollInterval{10};  // while names wait for the kernel
 
@@ -36,14 +39,19 @@ bool is_removed(const Change<VipAllocation>& change) {
   return change.after == nullptr;
 }
 
-/// Returns how the host's programs bypass muster, or an empty string if they do not or need not
-/// use it. Blocks for a few seconds at most.
-std::string find_resolver_error(const Config::Dns& dns) {
+/// Finds out whether the host's programs bypass muster, if they must use it. Blocks for a few
+/// seconds at most.
+ResolverHealth inspect_resolver(const Config::Dns& dns) {
   const host::HostFiles files{"/"};
   if (!dns.monitor_resolver && !host::is_resolver_installed(files)) return {};
-  if (host::probe_system_resolver(dns.domain).value_or(true))
-    return host::resolved_conflict(files, dns);
-  return "cluster names fail on this host, because " + host::probe_failure_cause(files, dns);
+  if (!host::probe_system_resolver(dns.domain).value_or(true)) {
+    return {"cluster names fail on this host, because " + host::probe_failure_cause(files, dns)};
+  }
+  const std::string conflict = host::resolved_conflict(files, dns);
+  if (conflict.empty()) return {.warning = host::competing_resolved_domain(files, dns)};
+  // A registration by 0.4.0 has no unit. It works as it always has, and must not stop an upgrade.
+  if (!files.exists(host::kResolvedUnit)) return {.warning = conflict};
+  return {.error = conflict};
 }
 
 }  // namespace
@@ -123,8 +131,10 @@ void DnsModule::start(TaskGroup& tasks) {
   HostChecks& checks = runtime_.checks;
   tasks.spawn(checks.repeat({"dns_upstreams", kUpstreamInterval},
                             [this](CheckRun& run) { return refresh_upstreams(run); }));
-  tasks.spawn(checks.repeat({"resolver", kResolverInterval},
+  tasks.spawn(checks.repeat({"resolver", kResolverInterval, {HostEvent::gate}},
                             [this](CheckRun& run) { return check_resolver(run); }));
+  tasks.spawn(checks.repeat({"upstreams", kOnDemand, {HostEvent::gate}},
+                            [this](CheckRun& run) { return check_upstream_access(run); }));
   if (runtime_.config.dns.bypass_conntrack) {
     tasks.spawn(checks.repeat({"dns_conntrack", kBypassInterval, {HostEvent::firewall}},
                               [this](CheckRun& run) { bypass_conntrack(run); }));
@@ -256,11 +266,21 @@ asio::awaitable<void> DnsModule::refresh_upstreams(CheckRun& run) {
 }
 
 asio::awaitable<void> DnsModule::check_resolver(CheckRun& run) {
-  auto find = [dns = runtime_.config.dns] { return find_resolver_error(dns); };
-  auto reading = run.on_thread<std::string>(std::move(find));
-  std::string error = co_await std::move(reading);
-  if (!error.empty() && error != resolver_error_) spdlog::warn("dns: {}", error);
-  resolver_error_ = std::move(error);
+  auto inspect = [dns = runtime_.config.dns] { return inspect_resolver(dns); };
+  auto reading = run.on_thread<ResolverHealth>(std::move(inspect));
+  ResolverHealth found = co_await std::move(reading);
+  if (!found.error.empty() && found.error != resolver_.error) {
+    spdlog::warn("dns: {}", found.error);
+    run.repeat_in(kResolverRecheckInterval);
+  }
+  resolver_ = std::move(found);
+}
+
+/// The host's own name servers are not probed, because no setting of muster selects them.
+asio::awaitable<void> DnsModule::check_upstream_access(CheckRun& run) {
+  auto probing = probe_upstreams(runtime_.config.dns, server_->bound());
+  probe_error_ = co_await std::move(probing);
+  if (!probe_error_.empty()) run.repeat_in(kUpstreamInterval);
 }
 
 // ---- API and health ----
@@ -286,12 +306,12 @@ Reply DnsModule::list_records(const Request& request) const {
 }
 
 void DnsModule::add_status(api::Status& status, TimePoint /*now*/) const {
-  status.dns = dns_status(server_.get(), resolver_error_);
+  status.dns = dns_status(server_.get(), resolver_.error);
 }
 
 void DnsModule::check_health(HealthReport& report) {
   if (server_ != nullptr)
-    check_dns({server_->status(), state_.is_complete(), resolver_error_}, report);
+    check_dns({server_->status(), state_.is_complete(), resolver_, probe_error_}, report);
 }
 
 void DnsModule::check_readiness(std::vector<std::string>& reasons) const {

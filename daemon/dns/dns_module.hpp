@@ -8,6 +8,7 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "base/io/log_once.hpp"
+#include "daemon/dns/dns_status.hpp"
 #include "daemon/dns/name_queue.hpp"
 #include "daemon/dns/zone_cache.hpp"
 #include "daemon/http/router.hpp"
@@ -70,6 +71,7 @@ class DnsModule final : public Module {
   asio::awaitable<void> run_queue();
   asio::awaitable<void> refresh_upstreams(CheckRun& run);
   asio::awaitable<void> check_resolver(CheckRun& run);
+  asio::awaitable<void> check_upstream_access(CheckRun& run);
   void bypass_conntrack(CheckRun& run);
   Reply list_records(const Request& request) const;
 
@@ -83,7 +85,8 @@ class DnsModule final : public Module {
   prometheus::Gauge* untracked_addresses_ = nullptr;  // set together with server_
   NameQueue queue_;
   asio::steady_timer queue_timer_;
-  std::string resolver_error_;  // why the host's resolver no longer uses muster
+  ResolverHealth resolver_;
+  std::string probe_error_;  // the result of probe_upstreams()
   bool forwards_to_resolved_ = false;
   TimePoint next_resolved_check_{};
   LogOnce log_once_;

@@ -5,29 +5,39 @@
 #include "dns/core/zone_snapshot.hpp"
 
 namespace muster::daemon {
+namespace {
 
-void check_dns(const DnsHealth& dns, HealthReport& report) {
-  if (!dns.resolver_error.empty()) {
-    report.fail("resolver", "The system resolver bypasses muster: " + dns.resolver_error);
-  }
-  const dns::Server::Status& server = dns.server;
-  if (!server.ready && dns.has_state) {
-    report.fail("dns", "Cluster names do not resolve: the DNS server is not ready");
-  }
+void check_upstreams(const dns::Server::Status& server, const std::string& probe_error,
+                     HealthReport& report) {
   if (server.upstreams_missing) {
-    return report.fail("upstreams",
-                       "External names do not resolve because there is no DNS upstream other than "
-                       "muster itself; add a name server to the host, or set dns.upstreams ([] "
-                       "disables forwarding)");
-  }
-  if (server.last_error.empty()) return;
-  if (server.upstreams > 0 && server.upstreams_failing >= server.upstreams) {
     report.fail("upstreams",
-                "External names do not resolve because all DNS upstreams are failing: " +
-                    server.last_error);
-  } else {
+                "External names do not resolve because there is no DNS upstream other than "
+                "muster itself; add a name server to the host, or set dns.upstreams ([] "
+                "disables forwarding)");
+  } else if (server.upstreams > 0 && server.upstreams_failing >= server.upstreams) {
+    return report.fail(
+        "upstreams",
+        "External names do not resolve because all DNS upstreams are failing: " + server.last_error,
+        Gate::closed);
+  } else if (!server.last_error.empty()) {
     report.warn("upstreams", "Some DNS upstreams are failing: " + server.last_error);
   }
+  if (!probe_error.empty()) report.warn("upstreams", probe_error, Gate::closed);
+}
+
+}  // namespace
+
+void check_dns(const DnsHealth& dns, HealthReport& report) {
+  if (!dns.resolver.error.empty()) {
+    report.fail("resolver", "The system resolver bypasses muster: " + dns.resolver.error,
+                Gate::closed);
+  } else if (!dns.resolver.warning.empty()) {
+    report.warn("resolver", "The system resolver partly bypasses muster: " + dns.resolver.warning);
+  }
+  if (!dns.server.ready && dns.has_state) {
+    report.fail("dns", "Cluster names do not resolve: the DNS server is not ready", Gate::closed);
+  }
+  check_upstreams(dns.server, dns.probe_error, report);
 }
 
 api::DnsStatus dns_status(const dns::Server* server, const std::string& resolver_error) {

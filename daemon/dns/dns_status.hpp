@@ -10,10 +10,16 @@
 // The DNS module's documents and health rules.
 namespace muster::daemon {
 
+struct ResolverHealth {
+  std::string error = {};    // why the host's resolver no longer uses muster
+  std::string warning = {};  // why it sends some external names to other servers
+};
+
 struct DnsHealth {
   dns::Server::Status server = {};
   bool has_state = true;
-  std::string resolver_error = {};  // why the host's resolver no longer uses muster
+  ResolverHealth resolver = {};
+  std::string probe_error = {};  // the result of probe_upstreams()
 };
 void check_dns(const DnsHealth& dns, HealthReport& report);
 

@@ -14,19 +14,23 @@ std::string first_names(const std::set<std::string>& names) {
 
 void check_edge(const EdgeHealth& edge, HealthReport& report) {
   if (!edge.responsive) {
-    report.fail("edge", "Ingress is down on this node" + reason_suffix(edge.error));
+    report.fail("edge", "Ingress is down on this node" + reason_suffix(edge.error), Gate::closed);
   } else if (!edge.unavailable_ports.empty()) {
+    // The gate stays open, because marathon-lb can still have the ports during a migration.
     std::string ports = edge.unavailable_ports.size() == 1 ? "port" : "ports";
     for (const Port port : edge.unavailable_ports) ports += ' ' + std::to_string(port.number());
     report.fail("edge", "Ingress is down on " + ports + " of this node: " +
                             edge.unavailable_reason + "; check `ss -ltnp` and edge.address");
   } else if (edge.has_closed_rules) {
-    report.fail("edge", "Ingress is down on this node: " + edge.access_rules_error +
-                            "; run `muster edge` for details");
+    report.fail("edge",
+                "Ingress is down on this node: " + edge.access_rules_error +
+                    "; run `muster edge` for details",
+                Gate::closed);
   } else if (!edge.emptied_directory.empty()) {
-    report.fail("edge", "HTTPS is down on this node: the certificates in " +
-                            edge.emptied_directory +
-                            " were deleted; run `systemctl start muster-edge-certs`");
+    report.fail("edge",
+                "HTTPS is down on this node: the certificates in " + edge.emptied_directory +
+                    " were deleted; run `systemctl start muster-edge-certs`",
+                Gate::closed);
   } else if (!edge.access_rules_error.empty()) {
     report.warn("edge", edge.access_rules_error + "; run `muster edge` for details");
   } else if (edge.has_failed_installation) {

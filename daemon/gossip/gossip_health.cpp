@@ -15,6 +15,17 @@ constexpr std::chrono::seconds kJoinTime{5};
 /// The gossip thread updates the age of the state less often than it is read.
 constexpr Duration kStateAgeLag{500};
 
+/// A node that has never had peers may be the first of its cluster.
+bool lacks_peers(const GossipHealth& gossip) {
+  return gossip.had_peers && !gossip.has_joined;
+}
+
+/// Distinguishes this node's own partition from an outage of other nodes.
+bool is_disconnected(const GossipHealth& gossip) {
+  return gossip.isolated ||
+         (gossip.alive <= 1 && (lacks_peers(gossip) || !gossip.rejection.empty()));
+}
+
 void check_down_nodes(const GossipHealth& gossip, HealthReport& report) {
   DownNodes::Addresses down = gossip.down;
   std::map<std::string, std::vector<std::string>> rejected;  // by cause
@@ -50,7 +61,8 @@ void check_cluster_conflict(const GossipHealth& gossip, HealthReport& report) {
               "This node follows " + describe_leader(gossip.leader) + ", but " +
                   some_of(others, kMaxListed) +
                   ". The nodes do not exchange state; check mesos.masters and gossip.join on "
-                  "both, and give each cluster its own gossip.cluster and key");
+                  "both, and give each cluster its own gossip.cluster and key",
+              lacks_peers(gossip) ? Gate::closed : Gate::open);
 }
 
 /// Returns the advice for a node that reaches no other node.
@@ -61,6 +73,34 @@ std::string partition_fix(const GossipHealth& gossip) {
   }
   return "; check that UDP and TCP port " + std::to_string(gossip.port) +
          " is open between the nodes";
+}
+
+void check_signing(const GossipHealth& gossip, HealthReport& report) {
+  if (!gossip.signing_error.empty()) {
+    report.warn("gossip", "This node cannot become the publisher: " + gossip.signing_error,
+                Gate::closed);
+  }
+  if (gossip.untrusted_publisher.empty()) return;
+  report.warn("gossip",
+              "Node " + gossip.untrusted_publisher +
+                  " is the publisher, but gossip.publishers on this node does not list its key",
+              Gate::closed);
+}
+
+/// Returns the step that this process has yet to complete until it has joined its peers and has the
+/// publisher's current state, or an empty string.
+std::string pending_join_step(const GossipHealth& gossip) {
+  if (lacks_peers(gossip) && gossip.alive > 1) {
+    return "the other nodes follow another Mesos leader; check mesos.masters and gossip.join";
+  }
+  if (is_disconnected(gossip)) return "this node reaches none of its peers" + partition_fix(gossip);
+  if (gossip.is_publisher) {
+    const bool is_looking = !gossip.has_joined && gossip.listening_for < kJoinTime;
+    return is_looking ? "this node is still looking for other nodes" : "";
+  }
+  const Duration limit = std::min<Duration>(gossip.publisher_live_for, kMaxStateAge);
+  if (!gossip.publisher.empty() && gossip.state_age + kStateAgeLag < limit) return {};
+  return "this node does not have the publisher's current state yet" + reason_suffix(gossip.error);
 }
 
 }  // namespace
@@ -105,40 +145,16 @@ std::string partition_text(const GossipHealth& gossip) {
          " of " + std::to_string(reachable + unreachable) + " other nodes" + fix;
 }
 
-std::string gossip_wait_reason(const GossipHealth& gossip) {
-  const bool lacks_peers = gossip.had_peers && !gossip.has_joined;
-  if (lacks_peers && gossip.alive > 1) {
-    return "the other nodes follow another Mesos leader; check mesos.masters and gossip.join";
-  }
-  if (gossip.isolated || lacks_peers || (gossip.alive <= 1 && !gossip.rejection.empty())) {
-    return "this node reaches none of its peers" + partition_fix(gossip);
-  }
-  if (!gossip.untrusted_publisher.empty()) {
-    return "node " + gossip.untrusted_publisher +
-           " is the publisher, but gossip.publishers on this node does not list its key";
-  }
-  if (gossip.is_publisher) {
-    const bool is_looking = !gossip.has_joined && gossip.listening_for < kJoinTime;
-    return is_looking ? "this node is still looking for other nodes" : "";
-  }
-  if (gossip.publisher.empty()) return "no publisher is elected" + reason_suffix(gossip.error);
-  if (gossip.publisher_live_for == Duration{0}) {
-    return "publisher " + gossip.publisher + " receives no tasks from Mesos";
-  }
-  const Duration limit = std::min<Duration>(gossip.publisher_live_for, kMaxStateAge);
-  if (gossip.state_age + kStateAgeLag < limit) return {};
-  return "this node does not have the publisher's current state yet" + reason_suffix(gossip.error);
-}
-
 void check_gossip(const GossipHealth& gossip, HealthReport& report) {
   if (gossip.duplicate_id) {
-    return report.fail("gossip", "This node has stopped participating in gossip: " + gossip.error);
+    return report.fail("gossip", "This node has stopped participating in gossip: " + gossip.error,
+                       Gate::closed);
   }
   const std::string partition = partition_text(gossip);
   // The replicas of different clusters never converge.
   const bool stale = gossip.state_age > kMaxStateAge && gossip.other_leaders.empty();
   if (!partition.empty()) {
-    report.fail("cut_off", partition);
+    report.fail("cut_off", partition, is_disconnected(gossip) ? Gate::closed : Gate::open);
   } else if (!gossip.error.empty()) {
     report.add("gossip", stale || !gossip.has_state ? Level::bad : Level::warn,
                "This node cannot synchronize state with the other nodes: " + gossip.error);
@@ -147,7 +163,11 @@ void check_gossip(const GossipHealth& gossip, HealthReport& report) {
                 "This node's state differs from that of the other nodes; restart the daemon to "
                 "resynchronize (connections are not interrupted)");
   }
+  check_signing(gossip, report);
   check_cluster_conflict(gossip, report);
+  if (std::string step = pending_join_step(gossip); !step.empty()) {
+    report.pending.push_back(std::move(step));
+  }
   if (gossip.held_hosts > 0) {
     report.warn("hosts_held",
                 plural(gossip.held_hosts, "host", "hosts") +

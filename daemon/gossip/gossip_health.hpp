@@ -54,6 +54,7 @@ struct GossipHealth {
   Duration listening_for{0};
   Duration publisher_live_for{0};        // since another node has been publishing with a master
   std::string untrusted_publisher = {};  // the address of one that gossip.publishers excludes
+  std::string signing_error = {};        // why this node's signing key is unusable
 };
 
 /// Returns a phrase for messages: "the Mesos leader 10.0.0.1:5050 (ID b60db76d-...)".
@@ -61,8 +62,5 @@ std::string describe_leader(const MesosLeader& leader);
 /// Describes how this node is separated from the cluster, or returns an empty string if it is not.
 std::string partition_text(const GossipHealth& gossip);
 void check_gossip(const GossipHealth& gossip, HealthReport& report);
-/// Returns why this process has not joined its peers or does not have the publisher's current
-/// state, or an empty string. A node that has never had peers may be the first of its cluster.
-std::string gossip_wait_reason(const GossipHealth& gossip);
 
 }  // namespace muster::daemon

@@ -539,13 +539,6 @@ std::string GossipModule::error() const {
 
 void GossipModule::add_status(api::Status& status, TimePoint /*now*/) const {
   status.gossip = gossip_status(*this, election_error());
-  if (!enabled()) return;
-  // An observer without a signing key is a valid way to configure a follower.
-  if (!runtime_.config.gossip.signing_key_file.empty() && !election_error().empty()) {
-    status.waiting_for->push_back(election_error());
-  }
-  const std::string reason = gossip_wait_reason(health_);
-  if (!reason.empty()) status.waiting_for->push_back(reason);
 }
 
 void GossipModule::check_health(HealthReport& report) {
@@ -585,6 +578,8 @@ void GossipModule::check_health(HealthReport& report) {
              .untrusted_publisher = untrusted_publisher()};
   health_.leader = choice.leader().is_known() ? choice.leader() : choice.own_leader();
   health_.other_leaders = choice.conflicts();
+  // An observer without a signing key is a valid way to configure a follower.
+  if (!runtime_.config.gossip.signing_key_file.empty()) health_.signing_error = election_error();
   check_gossip(health_, report);
 }
 

@@ -28,6 +28,26 @@ std::string_view to_string(Level level) noexcept {
   return level == Level::bad ? "bad" : "warn";
 }
 
+void HealthReport::add(std::string_view kind, Level level, std::string text, Gate gate) {
+  const auto existing = std::ranges::find(findings, kind, &Finding::kind);
+  if (existing == findings.end()) {
+    findings.push_back({.kind = kind, .level = level, .text = std::move(text), .gate = gate});
+    return;
+  }
+  existing->text += ". " + text;
+  existing->level = std::max(existing->level, level);
+  existing->gate = std::max(existing->gate, gate);
+}
+
+std::vector<std::string> HealthReport::gate_reasons() const {
+  std::vector<std::string> reasons;
+  for (const Finding& finding : findings) {
+    if (finding.gate == Gate::closed) reasons.push_back(finding.text);
+  }
+  reasons.insert(reasons.end(), pending.begin(), pending.end());
+  return reasons;
+}
+
 HealthTracker::Changes HealthTracker::update(std::vector<Finding> findings, TimePoint now) {
   std::map<std::string_view, TimePoint> first_seen;
   std::vector<Problem> problems;

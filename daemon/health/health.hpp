@@ -11,7 +11,7 @@
 #include "base/time.hpp"
 
 // The node's problems. The status page, `muster status`, `muster check`, the log and the metrics
-// all show this one list, so they cannot disagree.
+// all show this one list, so they cannot disagree. The gate, `muster status --wait`, uses it too.
 namespace muster::daemon {
 
 enum class Level : std::uint8_t {
@@ -19,6 +19,9 @@ enum class Level : std::uint8_t {
   bad,   // the node does not serve traffic correctly
 };
 std::string_view to_string(Level level) noexcept;
+
+/// Whether a finding makes `muster status --wait` fail, and thereby stops a rollout.
+enum class Gate : std::uint8_t { open, closed };
 
 struct Kind {
   std::string_view name;
@@ -73,6 +76,8 @@ struct Finding {
   Level level = Level::warn;
   std::string text;
   TimePoint start = TimePoint::max();  // set if the condition began before it was reported
+  /// Closed if the fault is this node's own, and a change to the node can have caused it.
+  Gate gate = Gate::open;
 };
 
 struct Certificate {
@@ -88,12 +93,20 @@ struct HealthReport {
   // Several modules use certificates, and check_certificates() turns them into one finding.
   std::vector<Certificate> certificates = {};
   std::vector<std::string> rejected_certificates = {};  // "www.pem: no private key"
+  /// The checks that have not passed yet, but have found no fault either. They close the gate.
+  std::vector<std::string> pending = {};
 
-  void add(std::string_view kind, Level level, std::string text) {
-    findings.push_back({kind, level, std::move(text)});
+  /// Extends the finding of this kind if there is one.
+  void add(std::string_view kind, Level level, std::string text, Gate gate = Gate::open);
+  void warn(std::string_view kind, std::string text, Gate gate = Gate::open) {
+    add(kind, Level::warn, std::move(text), gate);
   }
-  void warn(std::string_view kind, std::string text) { add(kind, Level::warn, std::move(text)); }
-  void fail(std::string_view kind, std::string text) { add(kind, Level::bad, std::move(text)); }
+  void fail(std::string_view kind, std::string text, Gate gate = Gate::open) {
+    add(kind, Level::bad, std::move(text), gate);
+  }
+
+  /// Returns the findings that close the gate, regardless of their delays, and the pending checks.
+  std::vector<std::string> gate_reasons() const;
 };
 
 /// The number of nodes or VIPs that a finding lists by name.

@@ -86,6 +86,9 @@ HealthReport HealthModule::collect() const {
 
 void HealthModule::evaluate() {
   HealthReport report = collect();
+  gate_reasons_ = report.gate_reasons();
+  // Most causes of unreadiness are findings as well, and would be listed twice.
+  if (gate_reasons_.empty()) gate_reasons_ = runtime_.readiness_failures();
   const HealthTracker::Changes changes = tracker_.update(std::move(report.findings), report.now);
   for (const auto& problem : changes.started) {
     spdlog::warn("problem ({}): {}", problem.kind, problem.text);

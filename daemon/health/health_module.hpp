@@ -19,9 +19,11 @@ class HealthModule final : public Module {
   void add_status(api::Status& status, TimePoint now) const override;
   void check_readiness(std::vector<std::string>& reasons) const override;
 
-  /// Runs the health rules of all modules. Call it once a second.
+  /// Runs the health rules of all modules. Call it at least once a second.
   void evaluate();
   const HealthTracker& tracker() const noexcept { return tracker_; }
+  /// Returns why the gate was closed at the latest evaluate(), or nothing if it was open.
+  const std::vector<std::string>& gate_reasons() const noexcept { return gate_reasons_; }
 
  private:
   HealthReport collect() const;
@@ -31,6 +33,7 @@ class HealthModule final : public Module {
   const GossipModule& gossip_;
   const MesosModule& mesos_;
   HealthTracker tracker_;
+  std::vector<std::string> gate_reasons_{"the health check has not run yet"};
   prometheus::Family<prometheus::Gauge>& gauges_;
   bool logged_ready_ = false;
 };

@@ -42,15 +42,20 @@ void check_state_source(const cluster::Cluster::Status& cluster,
                         HealthReport& report) {
   const std::string outage = mesos_outage_reason(master, gossip, report.now);
   if (!cluster.complete) {
-    report.fail("no_state", "This node has no cluster state yet" + reason_suffix(outage) +
-                                reason_suffix(gossip == nullptr ? "" : gossip->error) +
-                                (is_recovering(cluster, master)
-                                     ? ": the Mesos master is waiting for its agents to reregister"
-                                     : ""));
+    report.fail("no_state",
+                "This node has no cluster state yet" + reason_suffix(outage) +
+                    reason_suffix(gossip == nullptr ? "" : gossip->error) +
+                    (is_recovering(cluster, master)
+                         ? ": the Mesos master is waiting for its agents to reregister"
+                         : ""),
+                Gate::closed);
   } else if (!outage.empty() && (gossip == nullptr || partition_text(*gossip).empty())) {
     report.warn("state_old",
                 "The cluster state is stale, and this node is serving the last known state" +
-                    reason_suffix(outage));
+                    reason_suffix(outage),
+                Gate::closed);
+  } else if (!outage.empty()) {  // the partition is the problem, but need not close the gate
+    report.pending.push_back("this node has no current state: " + outage);
   }
 }
 

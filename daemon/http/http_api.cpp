@@ -32,7 +32,7 @@ api::NodeStatus own_node_status(const Config& config) {
 
 }  // namespace
 
-HttpApi::HttpApi(Runtime& runtime, const ClusterState& state, const HealthModule& health,
+HttpApi::HttpApi(Runtime& runtime, const ClusterState& state, HealthModule& health,
                  const Router& router)
     : runtime_{runtime},
       state_{state},
@@ -96,9 +96,22 @@ void HttpApi::add_routes(Router& router) {
     const std::vector<std::string> reasons = runtime_.readiness_failures();
     return reasons.empty() ? text_reply(200, "ready") : text_reply(503, join(reasons, "\n"));
   });
-  router.get("/v1/status", {}, [this](const Request&) {
-    return Reply{[status = current_status()] { return json_response(status); }, Cost::none};
-  });
+  router.get("/v1/status", {}, [this](const Request& request) { return serve_status(request); });
+}
+
+Reply HttpApi::serve_status(const Request& request) {
+  std::vector<std::string> outdated_checks;
+  if (request.has("max_check_age_ms")) {
+    const auto age = request.number<std::uint32_t>("max_check_age_ms");
+    if (!age) return text_reply(400, "max_check_age_ms: expected a number");
+    outdated_checks = runtime_.checks.refresh(Clock::now() - Duration{*age});
+    health_.evaluate();
+  }
+  api::Status status = current_status();
+  for (const std::string& name : outdated_checks) {
+    status.waiting_for->push_back("the " + name + " check has not finished yet");
+  }
+  return Reply{[status = std::move(status)] { return json_response(status); }, Cost::none};
 }
 
 Reply HttpApi::dispatch(const Request& request, bool mesos_dns_only,
@@ -158,7 +171,7 @@ api::Status HttpApi::current_status() const {
   }
   status.not_ready = runtime_.readiness_failures();
   status.ready = status.not_ready.empty();
-  status.waiting_for = status.not_ready;  // the modules add their own conditions
+  status.waiting_for = health_.gate_reasons();
   status.node = own_node_status(runtime_.config);
   for (const Module* module : runtime_.modules) module->add_status(status, now);
   return status;

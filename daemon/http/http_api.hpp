@@ -17,8 +17,7 @@ class HealthModule;
 /// /metrics and the routes of all modules.
 class HttpApi final : public Module {
  public:
-  HttpApi(Runtime& runtime, const ClusterState& state, const HealthModule& health,
-          const Router& router);
+  HttpApi(Runtime& runtime, const ClusterState& state, HealthModule& health, const Router& router);
 
   /// Binds all servers. Returns false after logging an error.
   bool listen();
@@ -38,11 +37,12 @@ class HttpApi final : public Module {
   Reply dispatch(const Request& request, bool mesos_dns_only, BlockingQueries& blocking) const;
   Reply with_headers(Reply reply) const;
   asio::awaitable<Reply> with_headers_later(std::function<asio::awaitable<Reply>()> wait) const;
+  Reply serve_status(const Request& request);
   api::Status current_status() const;
 
   Runtime& runtime_;
   const ClusterState& state_;
-  const HealthModule& health_;
+  HealthModule& health_;
   const Router& router_;
   std::string start_id_;
   std::vector<Listener> listeners_;

@@ -72,7 +72,8 @@ void check_lb(const LbHealth& lb, HealthReport& report) {
     report.fail("kernel",
                 (lb.balancer->driver.empty() ? "Load balancing is unavailable on this node"
                                              : "The kernel's load balancer rules are out of sync") +
-                    reason_suffix(lb.balancer->last_error));
+                    reason_suffix(lb.balancer->last_error),
+                Gate::closed);
   }
   check_limits(lb.balancer->limits, report);
   if (lb.balancer->namespaces) check_namespaces(*lb.balancer->namespaces, report);

@@ -52,6 +52,7 @@ MarathonModule::MarathonModule(Runtime& runtime, ClusterState& state, GossipModu
   checks_.set_configured(status_.configured);
   if (status_.configured || gossip.enabled()) restore_results();
   if (!status_.configured) return;
+  access_ = std::make_unique<MarathonAccessCheck>(runtime);
   client_ = std::make_unique<marathon::Client>(
       runtime.control(), runtime.workers, config::marathon_options(runtime.config.marathon),
       runtime.registry,
@@ -72,6 +73,10 @@ MarathonModule::MarathonModule(Runtime& runtime, ClusterState& state, GossipModu
 void MarathonModule::start(TaskGroup& tasks) {
   if (client_ == nullptr) return;
   tasks.spawn(client_->run());
+  if (gossip_.signing_error().empty()) {  // otherwise this node never connects to Marathon
+    tasks.spawn(runtime_.checks.repeat({"marathon", kOnDemand, {HostEvent::gate}},
+                                       [this](CheckRun& run) { return access_->run(run); }));
+  }
   // Without gossip, nothing calls update().
   tasks.spawn(every(kHoldCheckInterval, [this] {
     release_held_tasks();
@@ -271,7 +276,9 @@ void MarathonModule::add_status(api::Status& status, TimePoint now) const {
 }
 
 void MarathonModule::check_health(HealthReport& report) {
-  check_marathon(current_status(), report);
+  MarathonStatus status = current_status();
+  if (access_ != nullptr) status.access_error = access_->error();
+  check_marathon(status, report);
   // An idle client remembers certificates that may have been replaced since.
   if (client_ != nullptr && client_->is_active()) {
     add_certificates(client_->certificates(), "Marathon", "marathon.cert_file", report);

@@ -11,6 +11,7 @@
 #include "cluster/core/unwanted_tasks.hpp"
 #include "cluster/core/watch.hpp"
 #include "daemon/gossip/shard_owner.hpp"
+#include "daemon/marathon/access_check.hpp"
 #include "daemon/marathon/marathon_status.hpp"
 #include "daemon/runtime.hpp"
 #include "daemon/scheduler.hpp"
@@ -78,10 +79,11 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   cluster::TaskGate gate_;
   cluster::UnwantedTasks unwanted_;
   TimePoint next_unwanted_check_{};
-  std::unique_ptr<marathon::Client> client_;  // null without a [marathon] section
-  std::unique_ptr<cluster::Watch> election_;  // null without gossip or without a client
-  MarathonStatus status_;                     // without the local client's part
-  std::filesystem::path saved_results_;       // empty without a state directory
+  std::unique_ptr<marathon::Client> client_;     // null without a [marathon] section
+  std::unique_ptr<MarathonAccessCheck> access_;  // likewise
+  std::unique_ptr<cluster::Watch> election_;     // null without gossip or without a client
+  MarathonStatus status_;                        // without the local client's part
+  std::filesystem::path saved_results_;          // empty without a state directory
   std::shared_ptr<std::atomic<bool>> is_saving_ = std::make_shared<std::atomic<bool>>(false);
   metrics::GaugeFamily& reachable_;
   std::map<FrameworkId, prometheus::Gauge*> reachable_series_;

@@ -74,7 +74,9 @@ api::MarathonStatus marathon_status(const MarathonStatus& status, const cluster:
 void check_marathon(const MarathonStatus& status, HealthReport& report) {
   if (!status.configured) return;
   std::vector<std::string> parts;
-  if (!status.reachable) {
+  if (!status.access_error.empty()) {
+    parts.push_back("This node cannot access Marathon: " + status.access_error);
+  } else if (!status.reachable) {
     parts.push_back("Marathon is unreachable, so its health check results are stale" +
                     reason_suffix(status.error));
   } else if (!status.unreachable.empty()) {
@@ -87,7 +89,10 @@ void check_marathon(const MarathonStatus& status, HealthReport& report) {
                     some_of(status.outdated_nodes, kMaxListed) +
                     " because muster is too old there; upgrade it");
   }
-  if (!parts.empty()) report.warn("marathon", join(parts, "; "));
+  if (parts.empty()) return;
+  const bool is_rejected = !status.access_error.empty() ||
+                           (!status.reachable && status.error.find(": 401: ") != std::string::npos);
+  report.warn("marathon", join(parts, "; "), is_rejected ? Gate::closed : Gate::open);
 }
 
 }  // namespace muster::daemon

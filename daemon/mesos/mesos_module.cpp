@@ -143,26 +143,6 @@ void MesosModule::add_status(api::Status& status, TimePoint now) const {
   status.observation = observation_status(master_status(), gossip_, now);
   status.agent = agent_status(agent_ == nullptr ? nullptr : &agent_->status(),
                               state_.cluster().status(now), now);
-  // A Mesos agent that is not running does not count, because it starts after the daemon.
-  if (agent_ != nullptr && agent_->status().state != "polling" &&
-      agent_->status().last_error.find(": cannot connect: ") == std::string::npos) {
-    status.waiting_for->push_back("this node cannot poll its Mesos agent" +
-                                  reason_suffix(agent_->status().last_error));
-  }
-  const bool may_observe =
-      runtime_.config.mesos.observer != "no" && gossip_.signing_error().empty();
-  if (observer_ == nullptr || !may_observe) return;
-  const mesos::Observer::Status& master = observer_->status();
-  const bool has_error = is_active(master) && !master.last_error.empty();
-  const std::string& error = has_error ? master.last_error : master.access_error;
-  const bool has_applied_snapshot =
-      state_.cluster().status(now).observed && !state_.is_processing();
-  if (!error.empty()) {
-    status.waiting_for->push_back("this node cannot observe Mesos: " + error);
-  } else if (is_active(master) && (master.last_snapshot == TimePoint{} ||
-                                   (!gossip_.is_follower() && !has_applied_snapshot))) {
-    status.waiting_for->emplace_back("this node is still loading the state from Mesos");
-  }
 }
 
 void MesosModule::check_health(HealthReport& report) {
@@ -174,6 +154,12 @@ void MesosModule::check_health(HealthReport& report) {
     add_certificates(agent_->certificates(), "The Mesos agent", "mesos.agent_cert_file", report);
   }
   check_agents(agent_ == nullptr ? nullptr : &agent_->status(), stopped_reporters(), report);
+  const bool may_observe =
+      runtime_.config.mesos.observer != "no" && gossip_.signing_error().empty();
+  if (observer_ == nullptr || !may_observe) return;
+  const bool has_applied_snapshot =
+      state_.cluster().status(report.now).observed && !state_.is_processing();
+  check_observer(observer_->status(), gossip_.is_follower() || has_applied_snapshot, report);
 }
 
 /// Returns the gracefully stopped nodes that still own the task list of a running Mesos agent.

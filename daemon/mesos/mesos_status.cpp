@@ -61,11 +61,31 @@ api::AgentStatus agent_status(const mesos::AgentPoller::Status* agent,
           .last_error = agent->last_error};
 }
 
+void check_observer(const mesos::Observer::Status& master, bool has_applied_snapshot,
+                    HealthReport& report) {
+  if (is_active(master) && !master.last_error.empty()) return;  // see check_state_source()
+  if (master.access_error.find(": 401: ") != std::string::npos) {
+    report.warn("config", "This node cannot observe Mesos: " + master.access_error, Gate::closed);
+  } else if (!master.access_error.empty()) {
+    // An idle observer rarely contacts the master, so the error may be minutes old.
+    report.pending.push_back("this node has not reached a Mesos master: " + master.access_error);
+  } else if (is_active(master) && (master.last_snapshot == TimePoint{} || !has_applied_snapshot)) {
+    report.pending.emplace_back("this node is still loading the state from Mesos");
+  }
+}
+
 void check_agents(const mesos::AgentPoller::Status* local_agent,
                   const std::vector<std::string>& stopped_reporters, HealthReport& report) {
-  if (local_agent != nullptr && local_agent->state != "polling" &&
-      !local_agent->last_error.empty()) {
-    report.warn("agent_silent", "Cannot poll the local Mesos agent: " + local_agent->last_error);
+  if (local_agent != nullptr && local_agent->state != "polling") {
+    const std::string& error = local_agent->last_error;
+    // A Mesos agent that is not running leaves the gate open, because it starts after the daemon.
+    const bool is_stopped = error.find(": cannot connect: ") != std::string::npos;
+    if (error.empty()) {
+      report.pending.emplace_back("this node has not polled its Mesos agent yet");
+    } else {
+      report.warn("agent_silent", "Cannot poll the local Mesos agent: " + error,
+                  is_stopped ? Gate::open : Gate::closed);
+    }
   }
   if (!stopped_reporters.empty()) {
     report.warn("agents_untold",

@@ -27,6 +27,11 @@ api::ObservationStatus observation_status(const mesos::Observer::Status* master,
 api::AgentStatus agent_status(const mesos::AgentPoller::Status* agent,
                               const cluster::Cluster::Status& cluster, TimePoint now);
 
+/// Checks the access of a node that may observe the master. `has_applied_snapshot` is false while a
+/// publisher still processes the master's state.
+void check_observer(const mesos::Observer::Status& master, bool has_applied_snapshot,
+                    HealthReport& report);
+
 /// `stopped_reporters` are the addresses of stopped nodes whose Mesos agent is still running.
 void check_agents(const mesos::AgentPoller::Status* local_agent,
                   const std::vector<std::string>& stopped_reporters, HealthReport& report);

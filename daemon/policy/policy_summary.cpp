@@ -53,7 +53,8 @@ void check_policy(std::vector<std::string> problems, bool rules_failed, HealthRe
     problems.resize(kMaxListed);
     problems.emplace_back("run `muster policy` for more");
   }
-  report.add("policy", rules_failed ? Level::bad : Level::warn, join(problems, ". "));
+  report.add("policy", rules_failed ? Level::bad : Level::warn, join(problems, ". "),
+             rules_failed ? Gate::closed : Gate::open);
 }
 
 void keep_policy_of_app(api::Policy& policy, std::string_view app) {

@@ -197,17 +197,15 @@ void SelfTestModule::export_metrics() {
   }
 }
 
-void SelfTestModule::add_status(api::Status& status, TimePoint now) const {
+void SelfTestModule::check_health(HealthReport& report) {
   if (runtime_.config.self_test.enabled && !has_run_) {
-    status.waiting_for->emplace_back("the self-test has not run yet");
+    report.pending.emplace_back("the self-test has not run yet");
   }
+  results_.check_health(report);
+}
+
+void SelfTestModule::add_status(api::Status& status, TimePoint now) const {
   for (const auto& [path, entry] : results_.entries()) {
-    // Other paths can stay untested on a healthy node, for example without traffic.
-    const bool is_required = path == Path::host_vip;
-    if (entry.failures > 0 || (is_required && entry.check.outcome != Outcome::passed)) {
-      status.waiting_for->push_back("the self-test of " + std::string{to_string(path)} +
-                                    " has not passed" + reason_suffix(entry.check.detail));
-    }
     status.self_test.push_back({std::string{to_string(path)},
                                 std::string{to_string(entry.check.outcome)}, entry.check.detail,
                                 seconds_since(entry.checked_at, now)});

@@ -25,7 +25,7 @@ class SelfTestModule final : public Module {
 
   void start(TaskGroup& tasks) override;
   void add_status(api::Status& status, TimePoint now) const override;
-  void check_health(HealthReport& report) override { results_.check_health(report); }
+  void check_health(HealthReport& report) override;
 
   bool host_vips_fail() const {
     return results_.failures(self_test::Path::host_vip) >=

@@ -77,6 +77,16 @@ def check_outage(host, server):
     host.sh("muster resolv check")
 
 
+def check_gate_fails(host, *causes):
+    """The gate must not pass at any time until it names the causes."""
+    def names_causes():
+        done = host.run("muster", "status", "--wait", "1")
+        assert done.returncode != 0, done.stdout
+        return mentions(done.stderr, *causes)
+
+    host.wait_until(names_causes, f"the gate names {causes}")
+
+
 def forwarded_result(host, name):
     return host.run("muster", "resolve", name).stdout
 
@@ -130,9 +140,16 @@ def test_zones_apply_to_programs(host):
     host.sh("muster resolv install")
     assert lookups(host, SERVER_NAME) == lookups(host, UNROUTED_NAME) == {OTHER_DNS_SERVER}
 
+
+def test_zones_that_equal_the_search_domain_cause_at_most_a_warning(host):
+    configure(host, dns=f'zones = {{"example.com" = ["{DNS_SERVER}"]}}')
+    assert "warning" not in host.sh("muster resolv install")
+    assert lookups(host, WEB_NAME) == {BACKEND}
+    host.sh("muster status --wait 60; muster status")
+
     host.write(CONFIG_FILE, f'{MESOS_CONFIG}[dns.zones]\n"example.com" = ["{OTHER_DNS_SERVER}"]\n')
-    refusal = host.run("muster", "resolv", "install")
-    assert refusal.returncode == 1 and mentions(refusal.stderr, "example.com", "eth0", "dns.zones")
+    assert mentions(host.sh("muster reload; muster resolv install"), "warning", "example.com", "eth0", "dns.zones")
+    host.sh("muster resolv check; muster status --wait 60")
 
 
 def test_encrypted_queries_stay_encrypted(host, lan):
@@ -150,6 +167,21 @@ def test_nss_resolve_with_a_regular_file(host):
     host.sh("muster resolv install")
     assert "nameserver 127.0.0.1" in host.read("/etc/resolv.conf")
     check_outage(host, DNS_SERVER)
+
+
+def test_nss_resolve_does_not_hide_an_overwritten_file(host):
+    configure(host, sources=NSS_RESOLVE)
+    host.sh(f"muster resolv install; muster status --wait 60; rm /etc/resolv.conf; echo nameserver {DNS_SERVER} >/etc/resolv.conf")
+    check_gate_fails(host, "/etc/resolv.conf", DNS_SERVER)
+    assert not host.succeeds("muster", "resolv", "check")
+    host.sh("muster resolv install; muster status --wait 60")
+
+
+def test_gate_fails_until_the_resolver_follows_a_new_listen_address(host):
+    configure(host)
+    host.sh(f"""muster resolv install; echo 'listen = "{host.address}"' >>{CONFIG_FILE}; systemctl restart muster""")
+    check_gate_fails(host, "resolv install", host.address)
+    host.sh("muster resolv install; muster status --wait 60")
 
 
 @pytest.mark.parametrize("settings, server", [
@@ -188,6 +220,8 @@ def test_upstreams_apply_while_the_daemon_runs(host):
     assert lookups(host, UNROUTED_NAME) == {OTHER_DNS_SERVER}
     check_outage(host, DNS_SERVER)
     assert lookups(host, UNROUTED_NAME) == {OTHER_DNS_SERVER}
+    host.sh("systemctl stop muster; systemctl restart muster-resolved")
+    assert lookups(host, UNROUTED_NAME) == {DNS_SERVER}
 
 
 def test_tls_upstreams_have_no_plaintext_fallback(host, lan):
@@ -195,7 +229,7 @@ def test_tls_upstreams_have_no_plaintext_fallback(host, lan):
         configure(host, dns=f'upstreams = ["tls://{DNS_SERVER}"]')
         host.sh("muster resolv install")
         assert lookups(host, UNROUTED_NAME) == {OTHER_DNS_SERVER}
-        host.sh("systemctl stop muster")
+        host.sh("muster status --wait 60; systemctl stop muster")
         assert not host.resolve(UNROUTED_NAME + ".")
 
 

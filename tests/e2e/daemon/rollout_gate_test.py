@@ -2,12 +2,15 @@
 
 import contextlib
 import json
+import socket
 
 import pytest
 
-from testkit import LIMIT, MUSTER, mentions, mesos, mesos_masters, run, wait_until
+from testkit import LIMIT, MUSTER, mentions, mesos, mesos_masters, run, upstreams, wait_until
 from testkit.daemon import Daemon
 from testkit.namespaces import ip
+from testkit.upstreams import Behavior, Upstream
+from testkit.web import Handler, Server
 
 KEY, OTHER_KEY, SIGNING_KEY = "1" * 64, "2" * 64, "3" * 64
 PENDING = "muster_config_restart_pending"
@@ -24,6 +27,35 @@ def write_private(path, text):
 
 def public_key(secret):
     return muster("keys", "public", input=secret, check=True).stdout.strip()
+
+
+def check_gate_passes(address="127.0.0.1"):
+    done = muster("status", "--wait", int(LIMIT), "--address", address)
+    assert done.returncode == 0, done.stderr
+
+
+def check_gate_fails(*causes, address="127.0.0.1"):
+    """The gate must not pass at any time, from the start until it names the cause."""
+    def names_cause():
+        done = muster("status", "--wait", 1, "--address", address)
+        assert done.returncode in (1, 3), done.stdout
+        return done.returncode == 3 and mentions(done.stderr, *causes)
+
+    wait_until(names_cause, f"the gate names {causes}")
+
+
+class MarathonHandler(Handler):
+    """A Marathon without apps that requires the masters' credentials."""
+
+    def do_GET(self):
+        if self.headers["Authorization"] != mesos_masters.AUTHORIZATION:
+            self.respond(401)
+        elif self.path == "/v2/info":
+            self.respond(200, {"version": "1.8.222", "frameworkId": "framework", "elected": True, "leader": "127.0.0.8:8080"})
+        elif self.path.startswith("/v2/apps"):
+            self.respond(200, {"apps": []})
+        else:
+            self.respond(404)
 
 
 class Node(Daemon):
@@ -60,21 +92,11 @@ class Node(Daemon):
     def muster(self, *arguments, **options):
         return muster(*arguments, "--config", self.config_path, **options)
 
-    def gate(self, seconds=int(LIMIT)):
-        return muster("status", "--wait", seconds, "--address", self.address)
-
     def check_passes(self):
-        done = self.gate()
-        assert done.returncode == 0, done.stderr
+        check_gate_passes(self.address)
 
     def check_fails(self, *causes):
-        """The gate must not pass at any time, from the start until it names the cause."""
-        def names_cause():
-            done = self.gate(1)
-            assert done.returncode in (1, 3), done.stdout
-            return done.returncode == 3 and mentions(done.stderr, *causes)
-
-        self.wait_until(names_cause, f"the gate names {causes}")
+        check_gate_fails(*causes, address=self.address)
 
 
 @pytest.fixture
@@ -131,6 +153,65 @@ def test_gate_stops_at_a_node_that_cannot_get_the_clusters_tasks(nodes):
         first.check_passes()
 
 
+def test_gate_tests_the_marathon_password_of_a_node_that_is_not_the_watcher(nodes):
+    def restart(node, password):
+        write_private(node.directory / "marathon-password", password)
+        node.restart(extra=f'marathon.urls = ["http://127.0.0.8:8080", "http://127.0.0.8:8081"]\n'
+                           f'marathon.username = "{mesos_masters.USER}"\nmarathon.password_file = "marathon-password"')
+
+    first, second = nodes[:2]
+    with Server(("127.0.0.8", 8080), MarathonHandler):
+        restart(first, mesos_masters.PASSWORD)
+        first.wait_until(lambda: first.get("/v1/status")["marathon"]["asks"], "the first node is the watcher")
+        restart(second, "wrong")
+        second.check_fails("Marathon", "401", "marathon.password_file")
+        first.check_passes()
+        restart(second, mesos_masters.PASSWORD)
+        second.check_passes()
+    with socket.create_server(("127.0.0.8", 8081)):  # one server is down, and the other hangs
+        first.check_passes()
+        second.check_passes()
+
+
+def test_gate_needs_one_responding_upstream_for_each_zone(directory):
+    working, silent, internal = upstreams.SERVERS
+    closed = f"{working}:5353"
+
+    def reload(settings):
+        daemon.config_path.write_text(f"{base}\n{settings}\n")
+        muster("reload", "--config", daemon.config_path, check=True)
+
+    base = f'mesos.masters = "http://127.0.0.1:5050"\nlb.enabled = false\nstate.directory = ""\ncontrol.socket = "{directory}/control.sock"'
+    with upstreams.dns_host(directory, []), mesos.StubMaster(mesos.state([mesos.agent("10.2.0.1")])), Daemon(directory) as daemon, \
+            Upstream(working, {}), Upstream(silent, {}, Behavior(silent=True)), Upstream(internal, {}, Behavior(rcode=upstreams.REFUSED)):
+        daemon.start(base)
+        check_gate_passes()  # the host has no name server
+        for settings, causes in [(f'dns.upstreams = ["{closed}"]', (closed, "dns.upstreams")),
+                                 (f'dns.upstreams = ["tls://{closed}"]', (f"tls://{closed}",)),
+                                 (f'dns.upstreams = ["{silent}", "{closed}", "{working}"]', ()),
+                                 (f'dns.upstreams = ["{silent}"]', (silent, "dns.upstreams")),
+                                 (f'dns.upstreams = ["{internal}"]', ()),
+                                 (f'dns.zones."corp.example" = ["{closed}"]', ("corp.example", "dns.zones")),
+                                 (f'dns.zones."corp.example" = ["{closed}", "{working}"]', ())]:
+            reload(settings)
+            if causes:
+                check_gate_fails(*causes)
+            else:
+                check_gate_passes()
+
+
+def test_firewall_that_accepts_loopback_by_address_is_named_with_its_fix(namespaces, directory):
+    ip("link add eth0 type veth peer name eth1", "link set eth0 up", "link set eth1 up", "address add 10.77.0.1/24 dev eth0")
+    run("nft", "table inet site { chain input { type filter hook input priority 0; policy drop; "
+               "ct state established accept; ip saddr 127.0.0.0/8 accept; }; }", check=True)
+    with mesos.StubMaster(mesos.state([mesos.agent("10.77.0.1")])), Daemon(directory) as daemon:
+        daemon.start('mesos.masters = "http://127.0.0.1:5050"\nnode.address = "10.77.0.1"\nlb.driver = "nft"\nlb.namespace_folders = []\n'
+                     'dns.upstreams = []\nstate.directory = ""\ncontrol.socket = ""\n')
+        check_gate_fails("own address 10.77.0.1", "inet site input", "iif lo accept")
+        run("nft", "insert rule inet site input iif lo accept", check=True)
+        check_gate_passes()
+
+
 def test_key_rotation_can_be_repeated_and_a_stale_key_file_is_refused(nodes):
     def keys(node, action, key):
         done = node.muster("keys", action, *([] if action == "add" else ["-"]), "--json", input=key)
@@ -151,6 +232,9 @@ def test_key_rotation_can_be_repeated_and_a_stale_key_file_is_refused(nodes):
     refused = second.muster("reload")
     assert refused.returncode == 2 and "gossip.key_file" in refused.stderr
     assert [key["id"] for key in json.loads(second.muster("keys", "--json").stdout)["keys"]] != [result["id"]]
+    second.check_fails("gossip.key_file")  # the next restart would cut the node off
+    write_private(second.directory / "gossip.key", OTHER_KEY)
+    second.muster("reload", check=True)
     second.check_passes()
 
 
@@ -167,7 +251,7 @@ def test_single_node_passes_its_self_test_and_follows_its_fragments(namespaces, 
     assert muster("status", "--wait", 0).returncode == 1
     with mesos.StubMaster(mesos.state([mesos.agent("10.77.0.1")])), Daemon(directory) as daemon:
         daemon.start('mesos.masters = "http://127.0.0.1:5050"\nnode.address = "10.77.0.1"\nlb.driver = "nft"\nlb.namespace_folders = []\n'
-                     'dns.upstreams = "127.0.0.9"\nstate.directory = ""\n')
+                     'dns.upstreams = []\nstate.directory = ""\n')
         done = muster("status", "--wait", int(LIMIT), "--json")
         assert done.returncode == 0, done.stderr
         assert {"host_vip", "dns"} <= {test["path"] for test in json.loads(done.stdout)["self_test"] if test["result"] == "passed"}
@@ -178,11 +262,18 @@ def test_single_node_passes_its_self_test_and_follows_its_fragments(namespaces, 
         fragment.write_text('dns.workers = 7\nlog.level = "debug"\n')
         assert reload() == (0, True, ["dns.workers"])
         assert reload() == (0, False, ["dns.workers"])
+        check_gate_fails("dns.workers", "restart")
         fragment.write_text("nonsense = 1\n")
         assert reload()[0] == 2
-        assert muster("status", "--wait", int(LIMIT)).returncode == 0
+        check_gate_fails("50-role.toml")
         fragment.unlink()
         assert reload() == (0, True, [])
+        check_gate_passes()
+
+        fragment.symlink_to("missing")  # not even root can read it
+        check_gate_fails("50-role.toml")
+        fragment.unlink()
+        check_gate_passes()
 
     for changed in (True, False):
         assert json.loads(muster("cleanup", "--json", "--config", daemon.config_path, check=True).stdout) == {"changed": changed}

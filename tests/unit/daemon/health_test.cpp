@@ -6,6 +6,7 @@
 
 #include <doctest/doctest.h>
 
+#include "base/text.hpp"
 #include "daemon/address_module.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/config_module.hpp"
@@ -63,11 +64,12 @@ struct Inputs {
   std::vector<std::string> rejected_certificates = {};
 };
 
-std::vector<Finding> check_all(const Inputs& in) {
+HealthReport make_report(const Inputs& in) {
   HealthReport report{kStart, {}, in.certificates, in.rejected_certificates};
   check_state(in.state, report);
   in.self_test.check_health(report);
   check_agents(in.agent ? &*in.agent : nullptr, in.stopped_reporters, report);
+  check_observer(in.master, true, report);
   check_marathon(in.marathon, report);
   if (in.gossip) check_gossip(*in.gossip, report);
   check_lb(in.lb, report);
@@ -84,7 +86,11 @@ std::vector<Finding> check_all(const Inputs& in) {
   check_state_source(in.cluster, &in.master, in.gossip ? &*in.gossip : nullptr, report);
   check_certificates(kUnixTime, report);
   check_descriptors(in.descriptors_used, report);
-  return report.findings;
+  return report;
+}
+
+std::vector<Finding> check_all(const Inputs& in) {
+  return make_report(in).findings;
 }
 
 /// Returns a follower in a cluster of three nodes.
@@ -92,6 +98,8 @@ Inputs healthy() {
   Inputs in;
   in.cluster.complete = true;
   in.master.state = "idle";
+  in.master.access_error.clear();
+  in.gossip->publisher_live_for = minutes{1};
   in.agent->state = "polling";
   in.lb.balancer->driver = "nft";
   in.lb.balancer->healthy = true;
@@ -435,7 +443,7 @@ TEST_CASE("each problem kind is reported with its cause") {
        "upstreams",
        Level::bad,
        {"dns.upstreams"}},
-      {[](Inputs& p) { p.dns.resolver_error = "/etc/resolv.conf was overwritten"; },
+      {[](Inputs& p) { p.dns.resolver.error = "/etc/resolv.conf was overwritten"; },
        "resolver",
        Level::bad,
        {"/etc/resolv.conf"}},
@@ -501,6 +509,68 @@ TEST_CASE("each problem kind is reported with its cause") {
   inputs.rejected_certificates = {"www.pem: no private key"};
   for (const Finding& finding : check_all(inputs)) report += golden_line(finding);
   testing::check_golden("problem_texts", report);
+}
+
+TEST_CASE("this node's own faults close the gate without a delay") {
+  const std::vector<std::pair<std::string, void (*)(Inputs&)>> rows{
+      {"resolv.conf", [](Inputs& p) { p.dns.resolver.error = "resolv.conf was overwritten"; }},
+      {"10.0.0.35", [](Inputs& p) { p.dns.probe_error = "10.0.0.35 does not respond"; }},
+      {"upstreams", [](Inputs& p) { p.dns.server.upstreams_failing = 2; }},
+      {"401", [](Inputs& p) { p.marathon = {.configured = true, .error = "http://m: 401: no"}; }},
+      {"403",
+       [](Inputs& p) {
+         p.marathon = {.configured = true, .reachable = true, .access_error = "403"};
+       }},
+      {"401", [](Inputs& p) { p.master.access_error = "http://m:5050: 401: rejected"; }},
+      {"refused", [](Inputs& p) { p.master.access_error = "refused"; }},
+      {"10.0.0.2", [](Inputs& p) { p.gossip->publisher_has_no_master = true; }},
+      {"10.0.0.9", [](Inputs& p) { p.gossip->untrusted_publisher = "10.0.0.9"; }},
+      {"not listed", [](Inputs& p) { p.gossip->signing_error = "its key is not listed"; }},
+      {"conf.d", [](Inputs& p) { p.config.start_error = "conf.d/a.toml is unreadable"; }},
+      {"mesos.masters", [](Inputs& p) { p.config.restart_pending = {"mesos.masters"}; }},
+      {"validated", [](Inputs& p) { p.config.has_unvalidated_change = true; }},
+      {"Ingress", [](Inputs& p) { p.edge.responsive = false; }},
+      {"kernel", [](Inputs& p) { p.lb.balancer->healthy = false; }},
+  };
+  for (const auto& row : rows) {
+    Inputs inputs = healthy();
+    row.second(inputs);
+    testing::check_mentions(join(make_report(inputs).gate_reasons()), {row.first});
+  }
+}
+
+TEST_CASE("faults of apps, other nodes and other services leave the gate open") {
+  const std::vector<void (*)(Inputs&)> rows{
+      [](Inputs& p) { p.vip_outages["web:80"] = {}; },
+      [](Inputs& p) { p.edge.rejected_apps = {"/web"}; },
+      [](Inputs& p) { p.edge.unavailable_ports = {*Port::from(80)}; },
+      [](Inputs& p) { p.gossip->down.hosts = {"10.0.0.3"}; },
+      [](Inputs& p) {
+        p.gossip->other_leaders = {{"10.9.0.2", {"2", "10.9.0.1:5050"}}};
+      },
+      [](Inputs& p) { p.stopped_reporters = {"10.0.0.3"}; },
+      [](Inputs& p) { p.state.held_tasks = 9; },
+      [](Inputs& p) { p.marathon = {.configured = true, .error = "http://m: cannot connect"}; },
+      [](Inputs& p) { p.dns.server.upstreams_missing = true; },
+      [](Inputs& p) { p.dns.resolver.warning = "example.com also goes to 10.0.0.53"; },
+      [](Inputs& p) { p.network_problems = {"node 10.0.0.3 has another MTU"}; },
+      [](Inputs& p) {
+        p.dns.server.upstreams_failing = 1;
+        p.dns.server.last_error = "upstream 10.0.0.53: timed out";
+      },
+      [](Inputs& p) {
+        p.agent->state = "waiting";
+        p.agent->last_error = "http://10.0.0.1:5051: cannot connect: Connection refused";
+      },
+  };
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    CAPTURE(i);
+    Inputs inputs = healthy();
+    rows[i](inputs);
+    const HealthReport report = make_report(inputs);
+    CHECK(report.findings.size() == 1);
+    CHECK(join(report.gate_reasons()) == "");
+  }
 }
 
 TEST_CASE("a certificate is reported shortly before it expires") {
