@@ -10,9 +10,9 @@ from typing import NamedTuple
 import pytest
 
 from testkit import mesos_masters, require_programs, run
-from testkit.fleet import PLAYBOOKS, Run, private_fleet
+from testkit.fleet import PLAYBOOKS, REPOSITORY_PORT, Run, private_fleet
 from testkit.hosts import CONFIG_FILE
-from testkit.lan import EXTERNAL_ADDRESS, EXTERNAL_NAME
+from testkit.lan import EXTERNAL_ADDRESS, EXTERNAL_NAME, GATEWAY
 from testkit.skips import require_release
 
 KEY_FILE, PASSWORD_FILE = "/etc/muster/gossip.key", "/etc/muster/mesos-password"
@@ -97,6 +97,40 @@ def test_wrong_password_stops_at_the_first_node(fleet):
     assert fleet.pids()[1:] == pids[1:]
     assert second.read(PASSWORD_FILE).strip() == mesos_masters.PASSWORD
     fleet.playbook("site.yml", "--limit", first.address)
+
+
+def test_dead_upstream_stops_at_the_first_node(fleet):
+    first = fleet.hosts[0]
+    result = fleet.try_playbook("site.yml", muster_wait_seconds=8, **settings(dns={"zones": {"corp.example": [f"{GATEWAY}:5353"]}}))
+    assert result.hosts_with("failed") == result.hosts_with("changed") == [first.address]
+    assert result.failed_task() == GATE and "dns.zones" in result.output
+    assert "corp.example" not in first.sh(f"cat $(ls -t {CONFIG_FILE}.*~ | head -1)")
+
+    fleet.playbook("site.yml", "--limit", first.address, muster_wait_seconds=0, **settings(dns={"zones": {"corp.example": [f"{GATEWAY}:5353"]}}))
+    fleet.playbook("site.yml", "--limit", first.address)
+
+
+def test_first_installation_survives_ordinary_obstacles(fleet):
+    """A held dpkg lock, a repository that no longer exists, a computed number and an occupied port."""
+    host = fleet.hosts[2]  # it installs a file
+    host.sh("cp /run/systemd/transient/client.service /root; systemctl stop client; apt-get purge -y muster")
+    host.write("/etc/apt/sources.list.d/gone.list", f"deb [trusted=yes] http://{GATEWAY}:{REPOSITORY_PORT}/gone stable main\n")
+    # The lock is held until the role has tried to install the package.
+    host.write("/root/hold-lock.py", "import fcntl, subprocess, time\nlock = open('/var/lib/dpkg/lock-frontend', 'w')\nfcntl.lockf(lock, fcntl.LOCK_EX)\n"
+               "while 'deb=/var/cache/muster.deb' not in subprocess.getoutput('journalctl --since=-5s'): time.sleep(0.5)\ntime.sleep(10)\n")
+    host.sh("systemd-run python3 /root/hold-lock.py")
+    host.sh("systemd-run --unit=other-dns python3 -c \"import socket, time; s = socket.create_server(('127.0.0.1', 53)); time.sleep(900)\"")
+    computed = settings(dns={"workers": "{{ [ansible_facts.processor_vcpus, 2] | min }}"})
+
+    result = fleet.try_playbook("site.yml", "--limit", host.address, **computed)
+    assert "RETRYING" in result.output
+    assert result.status != 0 and "cannot listen on 127.0.0.1:53" in result.output
+
+    host.sh("rm /etc/apt/sources.list.d/gone.list")
+    fleet.playbook("site.yml", "--limit", host.address, muster_resolver="unmanaged", **settings(dns={"listen": "127.0.0.1:8053"}))
+    host.sh("systemctl stop other-dns")
+    fleet.playbook("site.yml", "--limit", host.address)
+    host.sh("cp /root/client.service /run/systemd/system; systemctl daemon-reload; systemctl start client")
 
 
 def test_dnsmasq_keeps_its_port_and_loses_the_conflicting_settings(fleet):

@@ -1,7 +1,7 @@
 ---
 argument_specs:
   main:
-    short_description: Install and configure muster, wait until it is healthy, and set up the resolver and Docker
+    short_description: Install and configure muster, set up the resolver and Docker, and wait until the node is healthy
     options: &node_options
       muster_package_file:
         type: str
@@ -49,7 +49,7 @@ argument_specs:
       muster_wait_seconds: &wait_option
         type: int
         default: 120
-        description: Timeout of the health gate, and of each step of a key rotation.
+        description: Timeout of the health gate, and of each step of a key rotation. 0 skips the gate.
 
   start:
     short_description: Install, configure and start muster, without waiting for other nodes

@@ -45,8 +45,12 @@
     - name: Update the package lists
       ansible.builtin.apt:
         update_cache: true
+        update_cache_retries: "{{ 1 if muster_package_file else omit }}"
+      register: muster_package_lists
       check_mode: false  # otherwise check mode would not find a new version
       changed_when: false
+      # A package file needs the lists only for missing dependencies, and the next task reports those.
+      failed_when: muster_package_lists is failed and muster_package_file == ''
 
     # If this version rejects the installed configuration, the old daemon keeps running and the package stays
     # half-configured. start.yml completes such an upgrade after it has written the configuration.
@@ -56,6 +60,9 @@
         deb: "{{ muster_package_copy if muster_package_file else omit }}"
         allow_downgrade: true
       register: muster_package
+      until: muster_package is not failed or muster_package | string is not search(muster_dpkg_lock_error)
+      retries: "{{ muster_dpkg_lock_retries }}"
+      delay: 5
       ignore_errors: true
 
     - name: Read the package's status

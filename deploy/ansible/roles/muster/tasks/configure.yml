@@ -48,5 +48,6 @@
     owner: root
     group: muster
     mode: "0640"
+    backup: true
     validate: muster check-config %s --as /etc/muster/muster.toml
   register: muster_config_file

@@ -2,8 +2,15 @@
 - name: Install, configure and start muster
   ansible.builtin.import_tasks: start.yml
 
-- name: Wait for the daemon
-  ansible.builtin.import_tasks: wait.yml
+# The host's programs must not depend on a daemon without state. The gate itself comes later, because it tests the resolver too.
+- name: Wait until muster is ready
+  ansible.builtin.command: muster status --ready
+  register: muster_readiness
+  changed_when: false
+  until: muster_readiness is not failed
+  retries: "{{ muster_wait_seconds | int }}"
+  delay: 1
+  when: muster_wait_seconds | int > 0
 
 - name: Register with the system resolver
   ansible.builtin.command: muster resolv install {{ muster_setup_options }}
@@ -15,6 +22,9 @@
 - name: Configure dnsmasq
   ansible.builtin.include_tasks: dnsmasq.yml
   when: muster_resolver == 'dnsmasq'
+
+- name: Wait for the daemon
+  ansible.builtin.import_tasks: wait.yml
 
 - name: Set up Docker
   ansible.builtin.include_tasks: docker.yml

@@ -26,7 +26,11 @@
 
 - name: Complete the upgrade with the new configuration
   ansible.builtin.command: dpkg --configure muster
+  register: muster_dpkg_configure
   changed_when: true
+  until: muster_dpkg_configure is not failed or muster_dpkg_configure | string is not search(muster_dpkg_lock_error)
+  retries: "{{ muster_dpkg_lock_retries }}"
+  delay: 5
   when: muster_dpkg_status.stdout | default('') == 'half-configured'
 
 - name: Apply the configuration

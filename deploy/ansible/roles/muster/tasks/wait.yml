@@ -3,3 +3,4 @@
 - name: Wait until muster is healthy
   ansible.builtin.command: muster status --wait {{ muster_wait_seconds }}
   changed_when: false
+  when: muster_wait_seconds | int > 0

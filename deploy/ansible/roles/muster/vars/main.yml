@@ -2,6 +2,10 @@
 muster_gossip_key_file: /etc/muster/gossip.key
 muster_package_copy: "/var/cache/muster{{ muster_package_file | splitext | last }}"
 
+# Another process, such as unattended-upgrades, can hold the lock of dpkg for minutes. The retries are five seconds apart.
+muster_dpkg_lock_error: "(?i)frontend lock|database (is locked|lock)|could not get lock|failed to lock"
+muster_dpkg_lock_retries: 60
+
 # The contents of muster.toml. Later entries override earlier ones.
 muster_settings: >-
   {{ [{'gossip': {'key_file': muster_gossip_key_file}} if muster_gossip_key else {},
