@@ -11,11 +11,14 @@ from .marathon import MARATHON_PORT, MASTER_ADDRESS, STANDBY_ADDRESS
 from .model import EDGE_NODE, Layout
 
 # muster-dev gives all nodes one binary and one role. It runs this script instead, which finds the node's own files.
-# The link makes muster-dev's calls of the CNI plugin use the daemon's state directory.
 LAUNCHER = """#!/bin/sh
 read -r node </proc/sys/kernel/hostname
-ln -sfn "{directory}/$node/state/network" /run/muster-dev/state/network
 exec "{directory}/$node/muster" agent --config "{directory}/$node/muster.toml"
+"""
+
+# muster-dev looks for the CNI plugin next to that script. This one points the real plugin at the node's state directory.
+CNI_LAUNCHER = r"""#!/bin/sh
+sed -E 's|"[^"]*/(node[0-9]+)/muster-dev/state/network"|"{directory}/\1/state/network"|' | "{plugin}"
 """
 
 Sections = dict[str, dict[str, object]]
@@ -34,9 +37,9 @@ class Installation:
     def __init__(self, directory: pathlib.Path, layout: Layout, binary: pathlib.Path) -> None:
         self._directory, self._layout = directory, layout
         self.launcher = directory / "muster"
-        self.launcher.write_text(LAUNCHER.format(directory=directory))
-        self.launcher.chmod(0o755)
-        (directory / "muster-cni").symlink_to(binary.with_name("muster-cni"))  # muster-dev looks for it next to the daemon
+        for path, script in ((self.launcher, LAUNCHER), (directory / "muster-cni", CNI_LAUNCHER)):
+            path.write_text(script.format(directory=directory, plugin=binary.with_name("muster-cni")))
+            path.chmod(0o755)
         write_secret(directory / "gossip.key", secrets.token_hex(32))
         signing_keys = {node: run(binary, "keys", "new", check=True).stdout for node in layout.observers}
         publishers = [run(binary, "keys", "public", input=key, check=True).stdout.strip() for key in signing_keys.values()]
