@@ -111,15 +111,15 @@ std::optional<Service> Programmer::wanted_in_doubt(const Vip& vip, const Doubt& 
   if (!desired && doubt.only_kernel.empty()) return std::nullopt;
   Service service = desired ? *desired
                             : Service{.vip = vip,
-                                      .policy = doubt.selector->policy,
-                                      .affinity_seconds = doubt.selector->affinity_seconds};
+                                      .policy = doubt.selector.policy,
+                                      .affinity_seconds = doubt.selector.affinity_seconds};
   std::erase_if(service.backends, [&doubt](const Backend& backend) {
     return doubt.only_disk.contains(backend.endpoint) ||
            doubt.only_kernel.contains(backend.endpoint);
   });
   if (doubt.only_kernel.empty()) {
     // When the last of the kernel's backends is gone, a doubtful one is better than none.
-    return doubt.selector && !has_usable_backend(service) ? desired : service;
+    return has_usable_backend(service) ? service : desired;
   }
   const std::set<Endpoint> drained = table_.drained(vip);
   for (const Endpoint& endpoint : doubt.only_kernel) {
@@ -225,18 +225,10 @@ void Programmer::update(std::span<const Vip> vips, bool complete) {
 
 void Programmer::doubt() {
   // An incomplete state removes nothing from the kernel, and no master may ever confirm it.
-  if (!complete_ || backends_ == 0) return;
-  std::set<Vip> vips;
+  if (!complete_) return;
   for (const auto& [vip, applied] : applied_) {
-    if (applied.selector) vips.insert(vip);
-  }
-  // A VIP that the kernel lacks has lost its tasks since the save. Static backends have no tasks.
-  for (const Vip& vip : table_.vips()) {
-    if (serving() && !table_.is_static(vip)) vips.insert(vip);
-  }
-  for (const Vip& vip : vips) {
-    const Applied& applied = applied_of(vip);
-    Doubt doubt{{}, {}, declared(vip), applied.selector};
+    if (!applied.selector) continue;
+    Doubt doubt{{}, {}, declared(vip), *applied.selector};
     for (const auto& [backend, slots] : weights_of(applied)) doubt.only_kernel.insert(backend);
     for (const Backend& backend : doubt.declared) {
       if (!doubt.only_kernel.contains(backend.endpoint)) {

@@ -62,7 +62,7 @@ class Programmer {
 
   /// Declares that the table holds a saved state, which may be older than the kernel's. Until
   /// trust(), the kernel keeps each backend on which the two differ, unless a later update changes
-  /// that backend. A kernel without any backends receives the whole saved state.
+  /// that backend. A VIP without backends in the kernel receives the saved ones.
   void doubt();
   /// Returns the doubted backends that only the kernel has; see VipTable::set_inherited().
   std::map<Vip, std::set<Endpoint>> inherited() const;
@@ -130,8 +130,8 @@ class Programmer {
   struct Doubt {
     std::set<Endpoint> only_kernel;
     std::set<Endpoint> only_disk;
-    std::vector<Backend> declared;     // when last looked at
-    std::optional<Selector> selector;  // the kernel's; unset if the VIP had no backends there
+    std::vector<Backend> declared;  // when last looked at
+    Selector selector;              // the kernel's
   };
 
   std::optional<Service> wanted(const Vip& vip) const;

@@ -111,6 +111,25 @@ def test_kernel_keeps_its_backends_after_a_crash_and_still_ejects_them(node):
             wait_until(lambda: kernel_ports(node) == {31000}, "the saved state applies once the master confirms it")
 
 
+def test_saved_state_fills_a_vip_that_the_kernel_lacks(node):
+    config, saved = 'lb.driver = "nft"\n', node.state_directory / "state"
+    both = tcp_state(a=31000)
+    both["frameworks"][0]["tasks"] += state("kept", protocol="tcp")["frameworks"][0]["tasks"]
+    with mesos.StubMaster(both) as master:
+        node.start(config)
+        wait_until(lambda: len(node.get("/v1/vips")) == 2 and saved.exists(), "both VIPs are served and saved")
+        node.stop()
+        old_state = saved.read_bytes()
+        master.state = state("kept", protocol="tcp")
+        node.start(config)
+        wait_until(lambda: len(node.get("/v1/vips")) == 1, "one VIP has left the kernel")
+        node.kill()
+    saved.write_bytes(old_state)
+    with socket.create_server((SERVER_A, 31000)):
+        node.start(config)
+        wait_until(lambda: connect_to_vip() == 0, "the saved VIP is served without a master")
+
+
 def test_connection_that_starts_between_two_tasks_of_a_literal_vip_succeeds(node):
     ip("route add default via 10.2.0.254", "neighbor add 10.2.0.254 lladdr 02:00:00:00:00:01 dev eth0")  # drops all packets
     with socket.create_server((SERVER_A, 31001)), mesos.StubMaster(tcp_state(old=31000)) as master, socket.socket() as client:

@@ -152,26 +152,8 @@ TEST_CASE("what the kernel was told after the state was kept outlives a restart"
   programmer.doubt();
   REQUIRE(settle(programmer, driver));
   CHECK(served() == Set{"192.168.0.1:80", "192.168.0.3:80"});
-  const auto is_served = [&kernel](const char* vip) {
-    return kernel.state.vips.at(tcp(vip)).selector.has_value();
-  };
-  CHECK_FALSE(is_served("10.1.0.5:80"));  // its task has ended since the save
+  CHECK(kernel.state.vips.at(tcp("10.1.0.5:80")).selector.has_value());  // the kernel lacked it
 
-  SUBCASE("a saved VIP that the kernel lacks is served once it is confirmed") {
-    programmer.trust();
-    REQUIRE(settle(programmer, driver));
-    CHECK(is_served("10.1.0.5:80"));
-  }
-  SUBCASE("an empty kernel receives the saved state") {
-    kernel.state.vips.clear();
-    SoleProgrammer again{driver, Policy::random};
-    again.adopt(*driver.read());
-    again.update(delta_of({added(backend(2, 2)), added(web(5))}));
-    again.doubt();
-    REQUIRE(settle(again, driver));
-    CHECK(served() == Set{"192.168.0.2:80"});
-    CHECK(is_served("10.1.0.5:80"));
-  }
   SUBCASE("a drain applies to a backend that was saved before it became healthy") {
     Task pending = backend(3, 3);
     pending.health = Health::pending;
