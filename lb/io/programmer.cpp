@@ -192,6 +192,12 @@ void Programmer::clear_doubts(const Vip& vip) {
   if (found == doubts_.end()) return;
   Doubt& doubt = found->second;
   const auto before = std::exchange(doubt.declared, declared(vip));
+  // A new declaration lists all backends of a static VIP, so it needs no confirmation from Mesos.
+  if (doubt.is_static &&
+      !std::ranges::equal(before, doubt.declared, {}, &Backend::endpoint, &Backend::endpoint)) {
+    doubts_.erase(found);
+    return;
+  }
   std::vector<Backend> changed;
   std::set_symmetric_difference(before.begin(), before.end(), doubt.declared.begin(),
                                 doubt.declared.end(), std::back_inserter(changed));
@@ -228,7 +234,8 @@ void Programmer::doubt() {
   if (!complete_) return;
   for (const auto& [vip, applied] : applied_) {
     if (!applied.selector) continue;
-    Doubt doubt{{}, {}, declared(vip), *applied.selector};
+    Doubt doubt{
+        {}, {}, declared(vip), *applied.selector, table_.is_declared(vip) && table_.is_static(vip)};
     for (const auto& [backend, slots] : weights_of(applied)) doubt.only_kernel.insert(backend);
     for (const Backend& backend : doubt.declared) {
       if (!doubt.only_kernel.contains(backend.endpoint)) {

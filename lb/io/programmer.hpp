@@ -132,6 +132,7 @@ class Programmer {
     std::set<Endpoint> only_disk;
     std::vector<Backend> declared;  // when last looked at
     Selector selector;              // the kernel's
+    bool is_static;
   };
 
   std::optional<Service> wanted(const Vip& vip) const;

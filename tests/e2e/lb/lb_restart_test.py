@@ -130,6 +130,22 @@ def test_saved_state_fills_a_vip_that_the_kernel_lacks(node):
         wait_until(lambda: connect_to_vip() == 0, "the saved VIP is served without a master")
 
 
+def test_changed_static_vip_replaces_the_kernels_backends_without_a_master(node):
+    def start_with_static_backend(port):
+        node.start(f'lb.driver = "nft"\n[[vip]]\nname = "db:80"\nbackends = ["{SERVER_A}:{port}"]\n')
+        wait_until(lambda: kernel_ports(node) == {31000, port}, f"the static VIP has only port {port}", detail=lambda: kernel_ports(node))
+
+    saved = node.state_directory / "state"
+    with mesos.StubMaster(tcp_state(a=31000)):
+        start_with_static_backend(5001)
+        node.stop()
+    old_state = saved.read_bytes()
+    start_with_static_backend(5002)
+    node.kill()
+    saved.write_bytes(old_state)
+    start_with_static_backend(5003)
+
+
 def test_connection_that_starts_between_two_tasks_of_a_literal_vip_succeeds(node):
     ip("route add default via 10.2.0.254", "neighbor add 10.2.0.254 lladdr 02:00:00:00:00:01 dev eth0")  # drops all packets
     with socket.create_server((SERVER_A, 31001)), mesos.StubMaster(tcp_state(old=31000)) as master, socket.socket() as client:
