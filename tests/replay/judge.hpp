@@ -13,9 +13,8 @@ namespace muster::testing::replay {
 /// connections, and its health and readiness endpoints respond with 200. The rules are:
 ///
 /// - A good task is a backend after kCheckDelay. If Mesos reports it as unreachable or being
-/// killed,
-///   it is required only while no other backend is good. The delay starts when Marathon stops
-///   reporting the task as unready, because readiness checks can be slow.
+///   killed, it is required only while no other backend is good. The delay starts when Marathon
+///   stops reporting the task as unready, because readiness checks can be slow.
 /// - A good backend gets no new delay: it stays a backend, also across a leader change.
 /// - A task that fails its health check is no backend after kCheckDelay.
 /// - Any other bad task is a backend only while no backend is good. A task that has stopped
