@@ -14,7 +14,9 @@ std::string first_names(const std::set<std::string>& names) {
 
 void check_edge(const EdgeHealth& edge, HealthReport& report) {
   if (!edge.responsive) {
-    report.fail("edge", "Ingress is down on this node" + reason_suffix(edge.error), Gate::closed);
+    // HAProxy's first configuration waits for Marathon, whose outage must not close the gate.
+    report.fail("edge", "Ingress is down on this node" + reason_suffix(edge.error),
+                edge.is_scheduler_unreachable ? Gate::open : Gate::closed);
   } else if (!edge.unavailable_ports.empty()) {
     // The gate stays open, because marathon-lb can still have the ports during a migration.
     std::string ports = edge.unavailable_ports.size() == 1 ? "port" : "ports";

@@ -25,6 +25,7 @@ struct EdgeHealth {
   std::set<std::string> files_with_ignored_lines = {};
   std::string access_rules_error = {};
   bool has_closed_rules = false;  // ports are closed because of `access_rules_error`
+  bool is_scheduler_unreachable = false;
 };
 
 /// Reports the most serious problem of the ingress.

@@ -353,6 +353,7 @@ void EdgeModule::check_health(HealthReport& report) {
     health.files_with_ignored_lines.insert(file);
   health.access_rules_error = access_rules_error(*edge_);
   health.has_closed_rules = !edge_->closed_rule_files().empty();
+  health.is_scheduler_unreachable = scheduler_.connection() == Scheduler::Connection::unreachable;
   check_edge(health, report);
   // The search visits every route, so an idle node without conflicts skips it.
   if (!route_conflicts_.empty() || report.now - changed_at_ < kConflictSearchTime) {

@@ -200,6 +200,18 @@ def test_gate_needs_one_responding_upstream_for_each_zone(directory):
                 check_gate_passes()
 
 
+def test_gate_waits_for_haproxy_unless_marathon_is_down(namespaces, directory):
+    config = (f'mesos.masters = "http://127.0.0.1:5050"\nnode.address = "127.0.0.1"\nlb.enabled = false\ndns.enabled = false\n'
+              f'state.directory = ""\ncontrol.socket = ""\nedge.groups = ["external"]\nedge.directory = "{directory}/edge"\n'
+              f'edge.sockets = "{directory}"\nedge.additions = "{directory}/edge.d"\nedge.certificates = "{directory}/certs"\n')
+    with mesos.StubMaster(mesos.state([mesos.agent("10.77.0.1")])), Daemon(directory) as daemon:
+        daemon.start(config)
+        check_gate_fails("Ingress is down")
+        daemon.stop()
+        daemon.start(config + 'marathon.urls = ["http://127.0.0.8:8080"]\n')
+        check_gate_passes()
+
+
 def test_firewall_that_accepts_loopback_by_address_is_named_with_its_fix(namespaces, directory):
     ip("link add eth0 type veth peer name eth1", "link set eth0 up", "link set eth1 up", "address add 10.77.0.1/24 dev eth0")
     run("nft", "table inet site { chain input { type filter hook input priority 0; policy drop; "
