@@ -37,6 +37,7 @@ add_users
 #include host.sh
 make_directories
 write_systemd_overrides
+copy_network_overrides
 if [ "$1" = 1 ]; then
   ! has_systemd || systemctl daemon-reload
   echo "muster: set mesos.masters in /etc/muster/muster.toml, then run: systemctl enable --now muster"

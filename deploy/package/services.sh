@@ -75,6 +75,16 @@ upgrade_resolver_files() {
   "$1" resolv install --upgrade | grep -v '^wrote ' >&2 || true
 }
 
+# 0-muster.network was 05-muster.network up to 0.5.0. It now sorts first, so it would hide an override of the old name.
+copy_network_overrides() {
+  for suffix in network network.d; do
+    old_path=/etc/systemd/network/05-muster.$suffix new_path=/etc/systemd/network/0-muster.$suffix
+    if [ ! -e $old_path ] || [ -e $new_path ]; then continue; fi
+    cp -a $old_path $new_path || continue
+    echo "muster: copied $old_path to $new_path, because the package's file was renamed; make further changes there" >&2
+  done
+}
+
 # An upgrade stops the watcher of the ingress certificates, which must return even if the upgrade then fails.
 restart_certificate_watcher() {
   has_systemd && systemctl is-active --quiet muster-edge.service || return 0

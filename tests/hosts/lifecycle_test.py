@@ -49,6 +49,16 @@ def test_upgrade_keeps_the_state_of_the_unit(host):
     assert host.is_active("muster")
 
 
+def test_upgrade_keeps_overrides_of_the_renamed_network_file(host):
+    host.install_muster()
+    old, new = "/etc/systemd/network/05-muster.network", "/etc/systemd/network/0-muster.network"
+    host.write(f"{old}.d/local.conf", "[Match]\nName=!multicast0\n")
+    host.sh(f"ln -s /dev/null {old}")
+    assert new in "".join(upgrade(host))
+    assert host.sh(f"readlink {new}; ls {new}.d").split() == ["/dev/null", "local.conf"]
+    assert upgrade(host) == []
+
+
 def test_removal_reports_and_purge_deletes_overlay_settings(host):
     host.install_muster(MESOS_CONFIG + '[network.dcos]\nsubnet = "9.0.0.0/8"\n')
     host.sh("muster network install")

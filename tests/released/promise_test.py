@@ -27,8 +27,8 @@ from testkit.cluster import Cluster  # noqa: E402
 
 HERE = pathlib.Path(__file__).resolve().parent
 LIMIT = 60  # seconds until a cluster exposes all recorded values, even on a busy machine
-# The keys of these objects are DNS names, which vary between clusters.
 RENAMED_FILES = {"/lib/systemd/network/05-muster.network": "/lib/systemd/network/0-muster.network"}  # in 0.6.0
+# The keys of these objects are DNS names, which vary between clusters.
 DNS_NAME_KEYS = re.compile(r"\.Records\.(As|AAAAs|SRVs|PTRs)\.[^.]+")
 PATHS = ("v1/status", "v1/vips", "v1/tasks", "v1/nodes", "v1/records", "v1/changes", "v1/version", "v1/config", "v1/enumerate",
          "v1/axfr", "v1/hosts/web.marathon.mesos", "v1/services/_web._tcp.marathon.mesos", "healthz", "readyz",
