@@ -17,7 +17,7 @@ OBSERVATIONS = {
     "short name": "getent ahostsv4 www",
     "external name": f"getent ahostsv4 {EXTERNAL_NAME}",
     "source address": f"ip route get {EXTERNAL_ADDRESS} | grep -o 'src [^ ]*'",
-    "search list": "grep ^search /etc/resolv.conf",
+    "search list": "grep ^search /etc/resolv.conf | sed 's/[.]$//'",  # dhclient writes a trailing dot, and openresolv does not
     "wait-online": "! systemctl is-active --quiet systemd-networkd || /lib/systemd/systemd-networkd-wait-online --timeout=5; echo $?",
 }
 
