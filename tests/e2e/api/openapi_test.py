@@ -297,6 +297,7 @@ def successful_requests(api):
         api.expect(200, target)
     for node in api.cluster.nodes:
         api.expect(200, "/v1/status", node=node)
+        api.expect(200, "/v1/status?max_check_age_ms=60000", node=node)
     for target in ("/v1/version", "/v1/config", "/v1/enumerate", "/v1/axfr", *LOOKUPS):
         api.expect(200, target, server=MESOS_DNS_PORT)
     api.expect(200, "/_haproxy_health_check", server=HEALTH_PORT)
@@ -334,6 +335,7 @@ def invalid_requests(api):
     api.expect(404, "/haproxy", server=HEALTH_PORT)
     api.expect(501, f"{LOOKUPS[0]}/ports")
     api.expect(400, "/v1/status", "-H", "Host:")
+    api.expect(400, "/v1/status?max_check_age_ms=x")
     api.expect(405, "/v1/status", "-X", "POST")
     api.expect(413, "/v1/status", "-X", "GET", "-d", "body")
     api.expect(421, "/v1/status", "-H", "Host: other.example.org")
