@@ -63,6 +63,7 @@ def new_connections():
 def test_connections_survive_an_upgrade_and_a_rollback(directory, release):
     released = require_release(release) / "muster"
     require_programs("nft")
+    released_slots = BACKENDS if release == "bd651326" else 1024
     tasks = [mesos.task(f"large.{number}", [mesos.port(31000, "11.0.0.1:80")], agent=number) for number in range(BACKENDS)]
     tasks.append(mesos.task("small.0", [mesos.port(31000, "11.0.0.2:80")]))
     addresses = [SERVER_A, *(f"10.3.0.{number}" for number in range(1, BACKENDS))]
@@ -81,7 +82,7 @@ def test_connections_survive_an_upgrade_and_a_rollback(directory, release):
             assert all(map(echoes, connections))
             node.stop()
 
-        run_until_programmed(released, 1024)
+        run_until_programmed(released, released_slots)
         with new_connections():
             run_until_programmed(MUSTER, BACKENDS)
-            run_until_programmed(released, 1024)
+            run_until_programmed(released, released_slots)
