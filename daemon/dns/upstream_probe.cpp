@@ -6,7 +6,7 @@
 #include "base/io/either.hpp"
 #include "base/io/random.hpp"
 #include "base/text.hpp"
-#include "daemon/first_success.hpp"
+#include "daemon/health/first_success.hpp"
 #include "dns/core/loop_probe.hpp"
 #include "dns/core/octets.hpp"
 #include "dns/io/client.hpp"

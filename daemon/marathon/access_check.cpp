@@ -6,7 +6,7 @@
 
 #include "base/io/http/ask.hpp"
 #include "base/io/http/redirect.hpp"
-#include "daemon/first_success.hpp"
+#include "daemon/health/first_success.hpp"
 
 namespace muster::daemon {
 namespace {

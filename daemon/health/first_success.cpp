@@ -1,4 +1,4 @@
-#include "daemon/first_success.hpp"
+#include "daemon/health/first_success.hpp"
 
 #include <cstddef>
 #include <utility>
