@@ -23,12 +23,12 @@ void post_bulk(const boost::asio::any_io_executor& executor, std::function<void(
 
 /// The rest of a coroutine as such a piece.
 inline boost::asio::awaitable<void> yield_to_others(boost::asio::any_io_executor executor) {
+  auto post_handler = [executor](auto handler) {
+    auto kept = std::make_shared<decltype(handler)>(std::move(handler));
+    post_bulk(executor, [kept] { std::move (*kept)(); });
+  };
   co_await boost::asio::async_initiate<const boost::asio::use_awaitable_t<>&, void()>(
-      [executor](auto handler) {
-        auto kept = std::make_shared<decltype(handler)>(std::move(handler));
-        post_bulk(executor, [kept] { std::move (*kept)(); });
-      },
-      boost::asio::use_awaitable);
+      std::move(post_handler), boost::asio::use_awaitable);
 }
 
 /// io_context::run(), for one thread, with pieces of bulk work in between. What is ready may keep
