@@ -2,7 +2,7 @@
 #
 # Further labels:
 #   unit, sim, scenario, e2e, fuzz       the kind of test
-#   parsers, threads                     CI also runs the test under ASan and UBSan; with `threads`, also under TSan
+#   parsers, threads                     the stage asan also runs the test; with `threads`, so does the stage tsan
 #   timing, bpf, vm, docker, page, alerts, extended, lint, long
 #                                        tests/run leaves the test to tests/stage, like those of the area hosts
 #
