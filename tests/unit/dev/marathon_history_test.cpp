@@ -232,12 +232,11 @@ std::string lines(const Differences& differences) {
 
 /// dev/README.md explains each of these.
 Differences known_differences(const std::string& history) {
+  const std::string healthy_event = "health_status_changed_event C v2 true";
   const std::map<std::string, Differences> known{
       {"both-checks-leader-change",
-       {"order: instance_health_changed_event C v2 true before health_status_changed_event C v2 "
-        "true",
-        "order: status_update_event C.1 TASK_RUNNING v2 #2 before health_status_changed_event C v2 "
-        "true",
+       {"order: instance_health_changed_event C v2 true before " + healthy_event,
+        "order: status_update_event C.1 TASK_RUNNING v2 #2 before " + healthy_event,
         "missing: scheduler_registered_event", "missing: remove_health_check_event",
         "missing: remove_health_check_event #2"}},
       {"crash-loop",
