@@ -51,6 +51,25 @@ TEST_CASE("edge files: lists and maps are watched, but not request paths or HAPr
         std::set<std::string>{"/a.lst", "/b c.lst", "/503.http", "/d.map"});
 }
 
+TEST_CASE("edge files: only a file that may restrict a client has access rules") {
+  for (const char* text : {"http-response set-heder X-Frame-Options DENY",
+                           "http-request del-header X-Forwarded-Proto unless { ssl_fc }",
+                           "http-request redirect scheme https unless is_secure",
+                           "redirect prefix https://a.org unless { hdr(host) -i a.org }",
+                           "use_backend old unless { path_beg /new }"}) {
+    CHECK_MESSAGE(!has_access_rules(text), std::string{text});
+  }
+  for (const char* text :
+       {"HTTP-REQUEST DENY", "tcp-request content reject", "acl office src ::1", "unless",
+        "http-request if { path /a } deny", "http-request denny unless { path_beg /public }",
+        "http-request return status 403 { src ::1 }",
+        "http-request return status 403 unless { hdr(x-token) secret }",
+        "redirect location /login unless { path /login } || { cook(id) 1 }",
+        "use_backend login unless is_signed_in"}) {
+    CHECK_MESSAGE(has_access_rules(text), std::string{text});
+  }
+}
+
 TEST_CASE("edge files: access rules that cannot be loaded block reloads or close their ports") {
   const std::string rule = "http-request deny unless { src -f /list }";
   const std::string closed{kClosedRules};
