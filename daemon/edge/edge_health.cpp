@@ -10,9 +10,7 @@ std::string first_names(const std::set<std::string>& names) {
   return some_of(std::vector<std::string>{names.begin(), names.end()}, kMaxShown);
 }
 
-}  // namespace
-
-void check_edge(const EdgeHealth& edge, HealthReport& report) {
+void report_worst_problem(const EdgeHealth& edge, HealthReport& report) {
   if (!edge.responsive) {
     // HAProxy's first configuration waits for Marathon, whose outage must not close the gate.
     report.fail("edge", "Ingress is down on this node" + reason_suffix(edge.error),
@@ -60,14 +58,33 @@ void check_edge(const EdgeHealth& edge, HealthReport& report) {
   } else if (!edge.closed_apps.empty()) {
     report.warn("edge", "The ingress cannot open the service port of " +
                             first_names(edge.closed_apps) + "; run `muster edge` for details");
-  } else if (!edge.rejected_files.empty()) {
-    report.warn("edge", "The ingress ignores " + first_names(edge.rejected_files) +
-                            " in edge.d; run `muster edge` for details");
   } else if (!edge.files_with_ignored_lines.empty()) {
     report.warn("edge", "The ingress cannot apply some lines of " +
                             first_names(edge.files_with_ignored_lines) +
                             " in edge.d; run `muster edge` for details");
   }
+}
+
+void check_rejected_files(const EdgeHealth& edge, HealthReport& report) {
+  if (edge.rejected_files.empty() || !edge.responsive || !edge.access_rules_error.empty()) return;
+  std::string text = "The ingress ignores the current version of " +
+                     first_names(edge.rejected_files) + " in edge.d";
+  if (edge.unenforced_rule_files.empty()) {
+    text += ", so its changes are not in force";
+  } else {
+    text += ": the access rules in " + join(edge.unenforced_rule_files, " and ") +
+            " are not in force, and a restart of HAProxy would close their ports";
+  }
+  // A rollout must not go on to restart further edge nodes with these rules.
+  report.warn("edge", text + "; run `muster edge` for details",
+              edge.unenforced_rule_files.empty() ? Gate::open : Gate::closed);
+}
+
+}  // namespace
+
+void check_edge(const EdgeHealth& edge, HealthReport& report) {
+  report_worst_problem(edge, report);
+  check_rejected_files(edge, report);
 }
 
 void check_route_conflicts(const std::vector<std::string>& conflicts, HealthReport& report) {

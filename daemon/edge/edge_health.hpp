@@ -26,9 +26,10 @@ struct EdgeHealth {
   std::string access_rules_error = {};
   bool has_closed_rules = false;  // ports are closed because of `access_rules_error`
   bool is_scheduler_unreachable = false;
+  std::set<std::string> unenforced_rule_files = {};  // HAProxy serves without their access rules
 };
 
-/// Reports the most serious problem of the ingress.
+/// Reports the most serious problem of the ingress, and the rejected files in edge.d.
 void check_edge(const EdgeHealth& edge, HealthReport& report);
 void check_route_conflicts(const std::vector<std::string>& conflicts, HealthReport& report);
 

@@ -352,6 +352,7 @@ void EdgeModule::check_health(HealthReport& report) {
   for (const auto& [file, what] : status.line_problems)
     health.files_with_ignored_lines.insert(file);
   health.access_rules_error = access_rules_error(*edge_);
+  health.unenforced_rule_files = edge_->proxy().settings().closed_at_start;
   health.has_closed_rules = !edge_->closed_rule_files().empty();
   health.is_scheduler_unreachable = scheduler_.connection() == Scheduler::Connection::unreachable;
   check_edge(health, report);

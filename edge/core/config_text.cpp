@@ -228,12 +228,22 @@ std::string self_test_lines(const Frontend& frontend, const std::string& rules) 
   return is_service_port ? out + "  use_backend muster_self_test" + condition : out;
 }
 
+/// Returns a line that applies to a start of HAProxy, but not to a reload. After a crash or a
+/// reboot, HAProxy starts before the daemon could change its files.
+std::string only_at_start(const std::string& line) {
+  return ".if !defined(HAPROXY_MWORKER_REEXEC)\n  " + line + "\n.endif\n";
+}
+
 /// Writes every frontend, so that none can omit the operator's rules.
 std::string frontend_text(const Frontend& frontend, const MainSettings& settings) {
   const std::string rules = operator_rules(frontend, settings.additions);
+  const bool is_service_port =
+      frontend.role == Frontend::Role::service_ports || frontend.role == Frontend::Role::app_port;
+  const bool closes = settings.closed_at_start.contains(is_service_port ? "tcp.cfg" : "http.cfg");
   return "\nfrontend " + frontend.name +
          (frontend.mode == Mode::http ? " from muster_http\n" : " from muster_tcp\n") +
-         self_test_lines(frontend, rules) + frontend.prologue + rules + frontend.routing;
+         self_test_lines(frontend, rules) + frontend.prologue + rules + frontend.routing +
+         (closes ? only_at_start("disabled") : "");
 }
 
 std::string bind_lines(const MainSettings& settings, const std::string& ports,
@@ -338,18 +348,27 @@ std::string sections(const MainSettings& settings) {
          settings.additions.defaults + settings.additions.sections;
 }
 
+std::string main_config_body(const MainSettings& settings, const ServicePorts& ports,
+                             const std::string& frontend_rules) {
+  return global_lines(settings) + defaults(settings) +
+         http_frontend(settings, ports, false, frontend_rules) +
+         http_frontend(settings, ports, true, frontend_rules) + app_ids_frontend(settings, ports) +
+         tcp_frontend(settings, ports) + "\nbackend muster_self_test from muster_http_backend\n" +
+         self_test_response("\n") + maps_section(settings.directory) + sections(settings);
+}
+
 }  // namespace
 
 std::string main_config_text(const MainSettings& settings, const ServicePorts& ports,
                              const std::string& frontend_rules) {
-  const std::string rest =
-      global_lines(settings) + defaults(settings) +
-      http_frontend(settings, ports, false, frontend_rules) +
-      http_frontend(settings, ports, true, frontend_rules) + app_ids_frontend(settings, ports) +
-      tcp_frontend(settings, ports) + "\nbackend muster_self_test from muster_http_backend\n" +
-      self_test_response("\n") + maps_section(settings.directory) + sections(settings);
-  return std::string{kFileHeader} + "global\n" + std::string{kDescription} + digest(rest) + '\n' +
-         rest;
+  MainSettings reloaded = settings;
+  reloaded.closed_at_start.clear();
+  const std::string body = main_config_body(reloaded, ports, frontend_rules);
+  const std::string head =
+      std::string{kFileHeader} + "global\n" + std::string{kDescription} + digest(body) + '\n';
+  if (settings.closed_at_start.empty()) return head + body;
+  return head + only_at_start("description " + std::string{kStartedClosed}) +
+         main_config_body(settings, ports, frontend_rules);
 }
 
 bool is_generated_config(std::string_view text) {

@@ -28,6 +28,8 @@ inline constexpr std::string_view kOwnersMap = "owners.map";
 inline constexpr std::string_view kSelfTestSource = "127.61.42.1";
 inline constexpr std::string_view kSelfTestHeader = "x-muster-self-test";
 
+inline constexpr std::string_view kStartedClosed = "started-with-closed-ports";
+
 /// The operator's configuration: lines for muster's sections, and complete sections.
 struct Additions {
   std::string global;
@@ -71,6 +73,9 @@ struct MainSettings {
   std::vector<NodeListener> node_listeners;
   bool unfiltered_passthrough = false;    // passthrough apps may bypass the rules in http.cfg
   std::vector<PortRange> reserved_ports;  // closed to apps, unless they are in `ports`
+  /// The rule files whose ports close when HAProxy starts, but not when it reloads. Such a process
+  /// reports kStartedClosed as its digest. This member does not affect the file's digest.
+  std::set<std::string> closed_at_start = {};
 
   /// Returns true for the HTTP, HTTPS and app ID ports, which no app may use as a service port.
   bool is_ingress_port(Port port) const noexcept {

@@ -3,6 +3,7 @@
 #include <optional>
 #include <utility>
 
+#include "edge/core/culprit_search.hpp"
 #include "edge/core/rule_files.hpp"
 
 namespace muster::edge {
@@ -136,12 +137,22 @@ void enforce_access_rules(const FileVersions& versions, FileSelection& selection
     const auto has_real_rules = [&text_in](const AdditionFiles& files) {
       return text_in(files) != kClosedRules && has_access_rules(text_in(files));
     };
-    if (versions.haproxy_running && has_real_rules(versions.active) &&
-        has_real_rules(versions.loaded)) {
+    if (!versions.unreadable.contains(name) && !has_access_rules(text_in(versions.active)) &&
+        !has_access_rules(text_in(versions.current))) {
+      continue;
+    }
+    const bool is_open = versions.haproxy_running && text_in(versions.active) != kClosedRules &&
+                         text_in(versions.loaded) != kClosedRules;
+    // HAProxy may have loaded the active version unnoticed, unless that reload has failed.
+    const bool was_refused =
+        !has_real_rules(versions.loaded) &&
+        (rejected->second == kWithheldReason || rejected->second == kCulpritReason);
+    if (is_open && has_real_rules(versions.active) && !was_refused) {
       selection.reload_blocker = name;
       rejected->second += "; the running HAProxy keeps its rules";
-    } else if (versions.unreadable.contains(name) || has_access_rules(text_in(versions.active)) ||
-               has_access_rules(text_in(versions.current))) {
+    } else if (is_open && !versions.is_loaded_unknown) {
+      selection.closed_at_start.insert(name);
+    } else {
       selection.active.emplace(name, kClosedRules);
     }
   }

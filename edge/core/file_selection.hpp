@@ -2,10 +2,11 @@
 
 // Decides which version of each file in edge.d takes effect. These files can contain access rules,
 // so an invalid edit never removes a file: its previous version stays in force. If no version of
-// the access rules is usable, their ports are closed.
+// the access rules is usable, HAProxy starts with their ports closed.
 
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 
 #include "edge/core/additions.hpp"
@@ -21,6 +22,9 @@ struct FileVersions {
   std::map<std::string, std::string> references =
       {};  // a version stamp for each file that they refer to
   bool haproxy_running = false;
+  /// `loaded` may not describe the running HAProxy: it has started with closed ports, or the
+  /// generated files were lost.
+  bool is_loaded_unknown = false;
   friend bool operator==(const FileVersions&, const FileVersions&) = default;
 };
 
@@ -38,13 +42,15 @@ struct FileSelection {
   /// A rule file that is in force, but that HAProxy could not load again. It must not be reloaded.
   std::string reload_blocker = {};
   std::vector<LineProblem> line_problems = {};  // of the active files
+  std::set<std::string> closed_at_start = {};   // see MainSettings
 };
 
 /// Without validation, the active files stay as they are and new files are accepted provisionally.
 FileSelection select_files(const FileVersions& versions, const FileChecks& checks);
 
 /// Handles the access rules that `selection` has lost. If the running HAProxy has them, all files
-/// stay as they are. Otherwise kClosedRules replaces their file.
+/// stay as they are. If it serves without them, their ports close at its next start. Otherwise
+/// kClosedRules replaces their file.
 void enforce_access_rules(const FileVersions& versions, FileSelection& selection);
 
 }  // namespace muster::edge

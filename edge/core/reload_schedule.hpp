@@ -46,6 +46,8 @@ class ReloadSchedule {
   void end(bool succeeded, TimePoint now);
   /// Ends the backoff, because the cause of the failures was removed.
   void reset_backoff(TimePoint now);
+  /// Lets the next reload skip the pause, because it ends an outage.
+  void skip_pause() noexcept { earliest_ = {}; }
 
  private:
   std::optional<TimePoint> wanted_since_;

@@ -18,7 +18,8 @@ struct SelectionContext {
   std::set<Port> haproxy_ports;
 };
 
-/// Updates all members except `active` and `loaded`. A read error is not a deletion.
+/// Updates `current`, `unreadable`, `references` and `haproxy_running`. A read error is not a
+/// deletion.
 void read_additions(const EdgeOptions& options, FileVersions& versions);
 
 /// Returns a comment that changes with the files that the active files refer to. In the

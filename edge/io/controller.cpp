@@ -38,8 +38,9 @@ constexpr Duration kReviewInterval{500};  // of the apps without tasks
 constexpr Duration kReachabilityInterval{2'000};
 constexpr Duration kReachabilityIntervalPerPort{5};
 constexpr Duration kRepairInterval{2'000};
-constexpr Duration kStateTimeout{15'000};    // the state of 10,000 apps is 7 MB
-constexpr std::size_t kItemsPerSlice = 250;  // hosts or app ports; see kTasksPerSlice
+constexpr Duration kClosedRetryInterval{1'000};  // of edge.d, while it keeps ports closed
+constexpr Duration kStateTimeout{15'000};        // the state of 10,000 apps is 7 MB
+constexpr std::size_t kItemsPerSlice = 250;      // hosts or app ports; see kTasksPerSlice
 /// Up to this many app ports, a pass over all of them is short enough for the control thread, where
 /// it needs no copy of the state.
 constexpr std::size_t kMaxInlinePorts = 1'000;
@@ -95,6 +96,10 @@ bool is_quiet_hour() {
   return localtime_r(&now, &parts) != nullptr && parts.tm_hour == kQuietHour;
 }
 
+auto count_closed(const AdditionFiles& files) {
+  return std::ranges::count(files, kClosedRules, &AdditionFiles::value_type::second);
+}
+
 bool is_too_old(const std::string& version) {
   int major = 0;
   int minor = 0;
@@ -134,6 +139,7 @@ void Edge::Controller::load_directory() {
       ports_.adopt(contents.ports);
       additions_.active = std::move(contents.active_additions);
       additions_.loaded = std::move(contents.loaded_additions);
+      additions_.is_loaded_unknown = contents.ports.empty();
       proxy_.adopt_haproxy_state(std::move(contents.state));
       saved_apps_ = std::move(contents.empty_apps);
       directory_loaded_ = true;
@@ -227,6 +233,11 @@ asio::awaitable<void> Edge::Controller::poll_haproxy() {
   status_.config_digest = info->description;
   status_.pid = info->pid;
   if (new_process) recovery_.record_new_process();
+  if (new_process && info->description == kStartedClosed) {
+    additions_.is_loaded_unknown = true;
+    invalidate_settings();
+    schedule_.withdraw();  // a reload would open the ports, until the files close them too
+  }
   if (new_process || Clock::now() >= next_state_read_) co_await read_haproxy_state();
   co_await follow_reload();
 }
@@ -427,6 +438,8 @@ void Edge::Controller::apply_settings(bool tls, FileVersions versions,
   MainSettings settings = proxy_.settings();
   settings.crt_list = tls ? options_.crt_list : std::string{};
   if (selection) {
+    if (count_closed(selection->active) < count_closed(additions_.active)) schedule_.skip_pause();
+    settings.closed_at_start = std::move(selection->closed_at_start);
     next_file_retry_ =
         selection->rejected.empty() ? TimePoint::max() : now + options_.rejected_retry_interval;
     if (!selection->validated) next_file_retry_ = now;
@@ -456,6 +469,10 @@ void Edge::Controller::apply_settings(bool tls, FileVersions versions,
       if (known != before.end() && known->second == reason) continue;
       spdlog::warn("edge: ignoring {}/{}: {}", options_.additions, name, reason);
     }
+  }
+  if (count_closed(additions_.active) > 0) {
+    next_file_retry_ = now;
+    next_settings_check_ = std::min(next_settings_check_, now + kClosedRetryInterval);
   }
   proxy_.set_settings(std::move(settings));
 }
@@ -753,6 +770,7 @@ bool Edge::Controller::runs_written_config() const {
 /// Records the written files, which HAProxy now runs, as the last known good configuration.
 void Edge::Controller::record_loaded_config() {
   ports_.record_loaded();
+  additions_.is_loaded_unknown = false;
   recovery_.record_loaded([this](const ConfigItem& item) { return is_running(item); });
   if (additions_.loaded == written_additions_) return;
   additions_.loaded = written_additions_;

@@ -47,6 +47,7 @@ ValidationResult validate_config(MainSettings settings, std::span<const ConfigFr
                                  std::map<std::string, std::string>* ignored) {
   const fs::path directory = fs::path{settings.directory} / "trial";
   settings.directory = directory.string();
+  settings.closed_at_start.clear();  // HAProxy does not check a disabled frontend
   std::error_code error;
   fs::create_directories(directory, error);
   // The configuration contains password hashes.

@@ -82,7 +82,7 @@ TEST_CASE("edge files: access rules that cannot be loaded block reloads or close
   for (const Row& row : std::vector<Row>{{rule, rule, true, rule},
                                          {rule, rule, false, closed},
                                          {"typo", rule, false, closed},
-                                         {rule, "", true, closed},
+                                         {rule, "", true, ""},
                                          {rule, closed, true, closed},
                                          {"http-request denny if { src ::1 }", "", false, closed},
                                          {std::string{"h\0t\0", 4}, "", false, closed},
@@ -98,6 +98,7 @@ TEST_CASE("edge files: access rules that cannot be loaded block reloads or close
     enforce_access_rules(versions, selection);
     CHECK(selection.active["http.cfg"] == row.expected);
     CHECK(selection.reload_blocker.empty() == (row.expected != rule));
+    CHECK(selection.closed_at_start.contains("http.cfg") == (row.running && row.loaded.empty()));
   }
 }
 
