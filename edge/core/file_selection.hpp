@@ -14,13 +14,21 @@
 
 namespace muster::edge {
 
+/// A list, map or other file that a file in edge.d refers to.
+struct Reference {
+  std::string stamp;         // from stat(2); the file is read only if this changes
+  std::string content;       // a digest; empty if the file is missing
+  bool is_readable = false;  // by HAProxy
+  friend bool operator==(const Reference&, const Reference&) = default;
+};
+using References = std::map<std::string, Reference>;  // by path
+
 struct FileVersions {
   AdditionFiles current;                          // in edge.d
   std::map<std::string, std::string> unreadable;  // in edge.d, with the reason
   AdditionFiles active;                           // in the generated configuration
   AdditionFiles loaded;                           // in the last configuration that HAProxy loaded
-  std::map<std::string, std::string> references =
-      {};  // a version stamp for each file that they refer to
+  References references = {};
   bool haproxy_running = false;
   /// `loaded` may not describe the running HAProxy: it has started with closed ports, or the
   /// generated files were lost.

@@ -49,8 +49,28 @@ std::string screen_file(const std::string& name, const std::string& text,
 std::string version_stamp(const std::string& path) {
   struct stat status {};
   if (::stat(path.c_str(), &status) != 0) return {};
-  return std::to_string(status.st_ino) + ' ' + std::to_string(status.st_ctim.tv_sec) + '.' +
-         std::to_string(status.st_ctim.tv_nsec);
+  return std::to_string(status.st_ino) + ' ' + std::to_string(status.st_size) + ' ' +
+         std::to_string(status.st_ctim.tv_sec) + '.' + std::to_string(status.st_ctim.tv_nsec);
+}
+
+/// Falls back to the stamp for a file that is unreadable, too large or not a regular file.
+std::string file_digest(const fs::path& path) {
+  std::error_code ignored;
+  if (!fs::is_regular_file(path, ignored)) return version_stamp(path);
+  const auto text = read_text(path);
+  return text ? digest(*text) : version_stamp(path);
+}
+
+/// `crt` and `ca-file` also accept a directory.
+std::string content_digest(const fs::path& path) {
+  std::error_code error;
+  if (!fs::is_directory(path, error)) return file_digest(path);
+  std::set<std::string> entries;
+  for (fs::directory_iterator entry{path, error}; !error && entry != fs::directory_iterator{};
+       entry.increment(error)) {
+    entries.insert(entry->path().string() + ' ' + file_digest(entry->path()));
+  }
+  return digest(join(entries, "\n"));
 }
 
 void read_directory(const fs::path& directory, FileVersions& versions) {
@@ -140,24 +160,28 @@ void read_additions(const EdgeOptions& options, FileVersions& versions) {
   read_directory(options.additions, versions);
   versions.haproxy_running =
       !has_no_listener(options.settings.stats_socket) || !has_no_listener(options.master_socket);
-  versions.references.clear();
+  References previous = std::exchange(versions.references, {});
   for (const AdditionFiles* files : {&versions.current, &versions.active, &versions.loaded}) {
     for (const auto& [name, text] : *files) {
       for (const std::string& path : referenced_files(text)) {
-        versions.references[path] = version_stamp(path);
+        Reference& reference = previous[path];
+        const std::string stamp = version_stamp(path);
+        if (stamp != reference.stamp) reference = {stamp, content_digest(path)};
+        reference.is_readable = options.permissions.can_read(path);
+        versions.references[path] = reference;
       }
     }
   }
 }
 
-std::string references_comment(const FileVersions& versions) {
-  std::string stamps;
-  for (const auto& [name, text] : versions.active) {
+std::string references_comment(const AdditionFiles& files, const References& references) {
+  std::string contents;
+  for (const auto& [name, text] : files) {
     for (const std::string& path : referenced_files(text)) {
-      if (versions.references.contains(path)) stamps += versions.references.at(path) + '\n';
+      if (references.contains(path)) contents += references.at(path).content + '\n';
     }
   }
-  return stamps.empty() ? stamps : "  # Referenced files: " + digest(stamps) + '\n';
+  return contents.empty() ? contents : "  # Referenced files: " + digest(contents) + '\n';
 }
 
 FileSelection select_additions(const FileVersions& versions, const SelectionContext& context) {

@@ -22,9 +22,9 @@ struct SelectionContext {
 /// deletion.
 void read_additions(const EdgeOptions& options, FileVersions& versions);
 
-/// Returns a comment that changes with the files that the active files refer to. In the
+/// Returns a comment that changes with the content of the files that `files` refer to. In the
 /// configuration, it causes the reload that such a change needs.
-std::string references_comment(const FileVersions& versions);
+std::string references_comment(const AdditionFiles& files, const References& references);
 
 /// Selects the file versions that HAProxy can load.
 FileSelection select_additions(const FileVersions& versions, const SelectionContext& context);

@@ -232,7 +232,10 @@ asio::awaitable<void> Edge::Controller::poll_haproxy() {
   status_.version = info->version;
   status_.config_digest = info->description;
   status_.pid = info->pid;
-  if (new_process) recovery_.record_new_process();
+  if (new_process) {
+    recovery_.record_new_process();
+    next_settings_check_ = {};  // it may have loaded a list that is still being written
+  }
   if (new_process && info->description == kStartedClosed) {
     additions_.is_loaded_unknown = true;
     invalidate_settings();
@@ -433,7 +436,8 @@ void Edge::Controller::apply_settings(bool tls, FileVersions versions,
   additions_.current = std::move(versions.current);
   additions_.unreadable = std::move(versions.unreadable);
   additions_.haproxy_running = versions.haproxy_running;
-  const std::string references_before = references_comment(additions_);
+  const std::string references_before =
+      references_comment(additions_.active, additions_.references);
   additions_.references = std::move(versions.references);
   MainSettings settings = proxy_.settings();
   settings.crt_list = tls ? options_.crt_list : std::string{};
@@ -445,14 +449,14 @@ void Edge::Controller::apply_settings(bool tls, FileVersions versions,
     if (!selection->validated) next_file_retry_ = now;
     if (selection->active != additions_.active ||
         selection->reload_blocker != status_.reload_blocker ||
-        references_comment(additions_) != references_before) {
+        references_comment(additions_.active, additions_.references) != references_before) {
       additions_.active = std::move(selection->active);
       status_.reload_blocker = std::move(selection->reload_blocker);
       valid_sections_.clear();
       recovery_.record_changed_files();
     }
     settings.additions = additions_of(additions_.active);
-    settings.additions.global += references_comment(additions_);
+    settings.additions.global += references_comment(additions_.active, additions_.references);
     status_.line_problems = std::move(selection->line_problems);
     for (const auto& [file, what] : status_.line_problems) {
       log_once_.warn("edge: " + options_.additions + '/' + file + ' ' + what);
