@@ -278,7 +278,7 @@ std::optional<self_test::IngressPlan> EdgeModule::self_test_plan() const {
   const edge::Proxy& proxy = edge_->proxy();
   const bool is_current = status.responsive && status.pending_reload.empty() &&
                           !proxy.has_structural_changes() &&
-                          status.config_digest == proxy.config_digest();
+                          proxy.accepts_digest(status.config_digest);
   if (!is_current) return self_test::IngressPlan{};
   const edge::MainSettings& settings = proxy.settings();
   self_test::IngressPlan plan{.open_ports = edge_->open_ports(), .https_port = settings.https};

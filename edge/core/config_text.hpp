@@ -76,6 +76,9 @@ struct MainSettings {
   /// The rule files whose ports close when HAProxy starts, but not when it reloads. Such a process
   /// reports kStartedClosed as its digest. This member does not affect the file's digest.
   std::set<std::string> closed_at_start = {};
+  /// `additions` with the files that HAProxy has loaded but could not load again, if there are any.
+  /// A process that runs these needs no reload.
+  std::optional<Additions> retained_additions = {};
 
   /// Returns true for the HTTP, HTTPS and app ID ports, which no app may use as a service port.
   bool is_ingress_port(Port port) const noexcept {

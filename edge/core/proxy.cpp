@@ -393,10 +393,10 @@ bool Proxy::owns_listener(const AppPort& port, const PortRules& rules) const {
   return owner != bind_owners_.end() && owner->second == port;
 }
 
-std::string Proxy::main_file(const Apps& apps) const {
+std::string Proxy::main_file(const Apps& apps, const MainSettings& settings) const {
   std::string frontend_rules;
   for (const ConfigFragment& part : config_fragments(apps)) frontend_rules += part.frontend_rules;
-  return main_config_text(settings_, service_ports(apps), frontend_rules);
+  return main_config_text(settings, service_ports(apps), frontend_rules);
 }
 
 std::string Proxy::port_text(const AppPort& port, const PortRules& rules,
@@ -443,7 +443,9 @@ void Proxy::mark_written(const FileUpdates& files) {
   write_all_ = write_maps_ = false;
   dirty_ports_.clear();
   const auto main = files.texts.find(std::string{kMainFile});
-  if (main != files.texts.end()) config_digest_ = config_digest_of(main->second);
+  if (main == files.texts.end()) return;
+  config_digest_ = config_digest_of(main->second);
+  retained_digest_ = files.retained_digest;
 }
 
 FileUpdates Proxy::render_files(const Apps& apps) const {
@@ -470,14 +472,19 @@ FileUpdates Proxy::render_files(const Apps& apps) const {
     for (const auto& [name, map] : maps_of(apps, layout_.next)) {
       files.texts.emplace(name, map_text(map));
     }
-    files.texts.emplace(kMainFile, main_file(apps));
+    files.texts.emplace(kMainFile, main_file(apps, settings_));
+    if (settings_.retained_additions) {
+      MainSettings retained = settings_;
+      retained.additions = *settings_.retained_additions;
+      files.retained_digest = config_digest_of(main_file(apps, retained));
+    }
   }
   return files;
 }
 
 std::string_view Proxy::reload_reason(std::string_view running_digest) const {
   if (!layout_.waiting.empty()) return "apps";
-  if (!config_digest_.empty() && running_digest != config_digest_) return "settings";
+  if (!config_digest_.empty() && !accepts_digest(running_digest)) return "settings";
   if (!unplaced_instances_.empty()) return "slots";
   return {};
 }

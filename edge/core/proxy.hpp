@@ -33,6 +33,7 @@ std::vector<std::string_view> all_maps();
 struct FileUpdates {
   bool all = false;  // the set is complete, so other backends are to be removed
   std::map<std::string, std::string> texts;
+  std::string retained_digest = {};  // of the main file with MainSettings::retained_additions
 };
 
 class Proxy {
@@ -87,6 +88,10 @@ class Proxy {
   }
   /// Returns the digest of the main file from the last collect_file_updates().
   const std::string& config_digest() const noexcept { return config_digest_; }
+  /// Returns true if a process with this digest needs no reload for that file.
+  bool accepts_digest(std::string_view digest) const {
+    return digest == config_digest_ || (!digest.empty() && digest == retained_digest_);
+  }
 
   /// Returns the dedicated sections of all apps. Call it directly after reconcile().
   std::vector<ConfigFragment> config_fragments(const Apps& apps) const;
@@ -148,7 +153,7 @@ class Proxy {
   std::string backend_file(const Apps& apps, const std::string& backend, const AppPort* port) const;
   std::string port_text(const AppPort& port, const PortRules& rules, const std::string& backend,
                         std::size_t size, const std::set<Endpoint>& instances) const;
-  std::string main_file(const Apps& apps) const;
+  std::string main_file(const Apps& apps, const MainSettings& settings) const;
 
   MainSettings settings_;
   std::map<Bind, AppPort> bind_owners_;  // the winning app port of each listener
@@ -165,6 +170,7 @@ class Proxy {
   std::set<AppPort> ports_to_retry_;
   Layout layout_;
   std::string config_digest_;        // of the main file
+  std::string retained_digest_;      // see FileUpdates
   std::set<AppPort> queued_ports_;   // for update_demands()
   std::set<AppPort> changed_ports_;  // for apply_changes()
   std::set<AppPort> ports_to_place_;

@@ -17,6 +17,7 @@
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
 #include "edge/core/listeners.hpp"
+#include "edge/core/rule_files.hpp"
 #include "edge/io/addition_files.hpp"
 #include "edge/io/haproxy_client.hpp"
 #include "edge/io/validate_config.hpp"
@@ -455,17 +456,9 @@ void Edge::Controller::apply_settings(bool tls, FileVersions versions,
       valid_sections_.clear();
       recovery_.record_changed_files();
     }
-    settings.additions = additions_of(additions_.active);
-    settings.additions.global += references_comment(additions_.active, additions_.references);
     status_.line_problems = std::move(selection->line_problems);
     for (const auto& [file, what] : status_.line_problems) {
       log_once_.warn("edge: " + options_.additions + '/' + file + ' ' + what);
-    }
-    settings.node_listeners = options_.settings.node_listeners;
-    for (const auto& [name, text] : additions_.active) {
-      for (NodeListener& listener : read_listeners(text, name)) {
-        settings.node_listeners.push_back(std::move(listener));
-      }
     }
     const auto before = std::exchange(status_.rejected_files, std::move(selection->rejected));
     for (const auto& [name, reason] : status_.rejected_files) {
@@ -473,12 +466,36 @@ void Edge::Controller::apply_settings(bool tls, FileVersions versions,
       if (known != before.end() && known->second == reason) continue;
       spdlog::warn("edge: ignoring {}/{}: {}", options_.additions, name, reason);
     }
+    set_additions(settings);
   }
   if (count_closed(additions_.active) > 0) {
     next_file_retry_ = now;
     next_settings_check_ = std::min(next_settings_check_, now + kClosedRetryInterval);
   }
   proxy_.set_settings(std::move(settings));
+}
+
+/// Fills in the settings that follow from the selected files.
+void Edge::Controller::set_additions(MainSettings& settings) {
+  settings.node_listeners = options_.settings.node_listeners;
+  for (const auto& [name, text] : additions_.active) {
+    std::ranges::move(read_listeners(text, name), std::back_inserter(settings.node_listeners));
+    for (const std::string& path : referenced_files(text)) {
+      active_references_[path] = additions_.references[path];
+    }
+  }
+  const auto render = [this](const AdditionFiles& files) {
+    Additions additions = additions_of(files);
+    additions.global += references_comment(files, active_references_);
+    return additions;
+  };
+  settings.additions = render(additions_.active);
+  AdditionFiles retained = additions_.active;
+  for (const auto& [name, text] : additions_.loaded) {
+    if (status_.rejected_files.contains(name) && text != kClosedRules) retained.emplace(name, text);
+  }
+  settings.retained_additions.reset();
+  if (retained != additions_.active) settings.retained_additions = render(retained);
 }
 
 // ---- validation --------------------------------------------------------------------------------

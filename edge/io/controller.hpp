@@ -60,6 +60,7 @@ class Edge::Controller {
   void check_settings();
   void invalidate_settings();
   void apply_settings(bool tls, FileVersions versions, std::optional<FileSelection> selection);
+  void set_additions(MainSettings& settings);
 
   // Validation before each write.
   boost::asio::awaitable<bool> validate_changes();
@@ -120,6 +121,7 @@ class Edge::Controller {
   TimePoint next_repair_{};
 
   FileVersions additions_;
+  References active_references_;  // as of the last time that an active file referred to them
   bool settings_loaded_ = false;
   bool checking_settings_ = false;
   bool settings_stale_ = true;  // the files in edge.d must be selected again before the next write
