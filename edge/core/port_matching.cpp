@@ -59,6 +59,10 @@ class PortMatcher {
                                  (is_only_port() || own_.names[b.index].empty());
       return a.index == b.index && (a.hosts.empty() || keeps_indexes) && may_be_same(a, b);
     });
+    match_if([this](const PortRules& a, const PortRules& b) {
+      return a.index == b.index && a.hosts.empty() && own_.stable_indexes.contains(b.index) &&
+             !has_moved_rules(b);
+    });
     return std::move(matches_);
   }
 
@@ -93,6 +97,16 @@ class PortMatcher {
         !wanted_.names[wanted.index].empty() && !own_.names[own.index].empty();
     return is_only_port() ||
            (is_at_least_as_strict(wanted, own) && (wanted.hosts.empty() || !has_other_name));
+  }
+
+  /// Returns true if another port has gained the access rules of `own`, which indicates a swap.
+  bool has_moved_rules(const PortRules& own) const {
+    const AccessRules rules = access_rules_of(own);
+    return std::ranges::any_of(wanted_.exposed, [&](const PortRules& port) {
+      if (access_rules_of(port) != rules) return false;
+      const auto before = std::ranges::find(own_.exposed, port.index, &PortRules::index);
+      return before == own_.exposed.end() || access_rules_of(*before) != rules;
+    });
   }
 
   const VersionPorts& wanted_;

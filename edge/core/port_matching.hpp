@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,8 @@ struct VersionPorts {
   const std::vector<PortRules>& exposed;
   const std::vector<std::string>& names;  // of all ports, by index; empty if unnamed or unknown
   std::vector<Port> service_ports{};      // by index; empty if unknown
+  /// The ports that have the same service port and label names in the other version.
+  std::set<std::size_t> stable_indexes{};
 };
 
 /// Maps port indexes of one version to those of another.

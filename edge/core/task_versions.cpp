@@ -39,6 +39,29 @@ std::vector<PortRules> exposed_ports(const std::string& app, const Task& task, c
   return read_rules(app, labels, {}, task.ports, scope).ports;
 }
 
+/// Returns the names of a port's labels, except for MODE, which muster may have derived.
+std::vector<std::string> label_names_of(const Labels& labels, std::size_t index) {
+  const std::string prefix = "HAPROXY_" + std::to_string(index) + '_';
+  std::vector<std::string> names;
+  for (auto at = labels.lower_bound(prefix); at != labels.end() && at->first.starts_with(prefix);
+       ++at) {
+    if (at->first != prefix + "MODE") names.push_back(at->first);
+  }
+  return names;
+}
+
+/// Marathon assigns service ports by position, so only the label names tell swapped ports apart.
+std::set<std::size_t> stable_indexes(const Labels& old_labels, const std::vector<Port>& old_ports,
+                                     const Labels& labels, const std::vector<Port>& ports) {
+  std::set<std::size_t> indexes;
+  if (old_ports.size() > ports.size()) return indexes;  // a later port may have moved up
+  for (std::size_t i = 0; i < old_ports.size(); ++i) {
+    if (old_ports[i] == ports[i] && label_names_of(old_labels, i) == label_names_of(labels, i))
+      indexes.insert(i);
+  }
+  return indexes;
+}
+
 }  // namespace
 
 bool has_edge_labels(const Labels& labels) {
@@ -75,6 +98,8 @@ AppRules TaskVersions::update(const std::string& app, const Task& source, const 
   port_names_ = current != nullptr ? names_of(indexed) : std::vector<std::string>{};
   port_names_.resize(std::max(indexed.size(), declared));
   service_ports_[declared] = source.app->service_ports;
+  auto known_ports = std::exchange(ports_by_labels_, {});
+  if (current != nullptr) ports_by_labels_[current->edge_labels] = source.app->service_ports;
 
   other_versions_.clear();
   std::map<std::pair<Shared<Labels>, std::vector<std::string>>, PortMap> versions;
@@ -83,10 +108,14 @@ AppRules TaskVersions::update(const std::string& app, const Task& source, const 
         versions.try_emplace({task->edge_labels, names_of(indexed_ports(task->ports))});
     if (is_new) {
       const std::vector<std::string>& names = version->first.second;
+      const std::vector<Port>& old_ports =
+          known_ports.try_emplace(task->edge_labels, service_ports_[names.size()]).first->second;
+      ports_by_labels_.try_emplace(task->edge_labels, old_ports);
       version->second = match_ports(
           {rules.ports, port_names_},
           {exposed_ports(app, *task, scope), names,
-           names.size() == declared ? std::vector<Port>{} : service_ports_[names.size()]});
+           names.size() == declared ? std::vector<Port>{} : service_ports_[names.size()],
+           stable_indexes(*task->edge_labels, old_ports, labels, source.app->service_ports)});
     }
     other_versions_.emplace(key_of(*task), version->second);
   }

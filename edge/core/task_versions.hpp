@@ -38,6 +38,8 @@ class TaskVersions {
   /// Tasks do not report their service ports, so these are from the last definition that had each
   /// number of ports.
   std::map<std::size_t, std::vector<Port>> service_ports_;
+  /// The service ports that each set of task labels had while it was current.
+  std::map<Shared<Labels>, std::vector<Port>> ports_by_labels_;
 };
 
 }  // namespace muster::edge

@@ -63,6 +63,14 @@ TEST_CASE("edge port versions: a route reaches the corresponding port of an old 
                                 {{"0_VHOST", "a.org"},
                                  {"1_VHOST", "admin.org"},
                                  {"1_BACKEND_NETWORK_ALLOWED_ACL", "10.0.0.0/8"}}};
+  const auto allowing = [](const std::string& first, const std::string& second = {}) {
+    Version version{"- -", {}};
+    if (!first.empty()) version.labels["0_BACKEND_NETWORK_ALLOWED_ACL"] = first;
+    if (!second.empty()) version.labels["1_BACKEND_NETWORK_ALLOWED_ACL"] = second;
+    return version;
+  };
+  const std::string office = "10.66.0.0/24";
+  const std::string wider = office + " 192.0.2.7";
   const std::vector<Row> rows{
       {hidden_admin, plain, 0, 1, 1},
       {plain, hidden_admin, 1, 0, 0},
@@ -82,6 +90,12 @@ TEST_CASE("edge port versions: a route reaches the corresponding port of an old 
       {{"-", {}}, {"- -", {}}, 0, 0, 0},
       {{"-", {}}, {"- -", {{"0_ENABLED", "false"}}}, 1, 0, 0},
       {{"db", {}}, {"metrics db", {}}, 1, -1, 0},
+      // A wider allowlist, and swaps that resemble one.
+      {allowing(office), allowing(wider), 0, 0, 0},
+      {allowing(office, office), allowing(wider, office), 0, 0, 0},
+      {allowing(office, wider), allowing(wider, wider), 0, 0, 0},
+      {allowing(office), allowing("", office), 0, -1, -1},
+      {allowing(office, wider), allowing(wider, office), 0, -1, -1},
   };
   for (const Row& row : rows) {
     INFO("row ", &row - rows.data());
