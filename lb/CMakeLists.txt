@@ -1,9 +1,9 @@
 find_package(prometheus-cpp CONFIG REQUIRED COMPONENTS core)
 
 muster_library(lb::core
-  HEADERS core/address_book.hpp core/calls.hpp core/range_conflicts.hpp core/forward.hpp core/ipset_protocol.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/policy_scope.hpp core/probe_vip.hpp core/reserved_addresses.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/probe_schedule.hpp core/vip_outages.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
+  HEADERS core/address_book.hpp core/calls.hpp core/range_conflicts.hpp core/forward.hpp core/ipset_protocol.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/policy_scope.hpp core/probe_vip.hpp core/reserved_addresses.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/vip_outages.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
     core/published_ports.hpp core/superseded.hpp core/vip_status.hpp
-  SOURCES core/address_book.cpp core/calls.cpp core/range_conflicts.cpp core/forward.cpp core/ipset_protocol.cpp core/netns.cpp core/netns_choice.cpp core/outliers.cpp core/plan.cpp core/select.cpp core/slots.cpp core/slow_start.cpp core/probe_schedule.cpp core/vip_outages.cpp core/vip_table.cpp core/weights.cpp
+  SOURCES core/address_book.cpp core/calls.cpp core/range_conflicts.cpp core/forward.cpp core/ipset_protocol.cpp core/netns.cpp core/netns_choice.cpp core/outliers.cpp core/plan.cpp core/select.cpp core/slots.cpp core/slow_start.cpp core/vip_outages.cpp core/vip_table.cpp core/weights.cpp
     core/superseded.cpp core/vip_status.cpp
   DEPENDS muster::base)
 
@@ -63,7 +63,7 @@ muster_library(lb::io
   HEADERS
     io/balancer.hpp io/balancer_impl.hpp io/balancer_metrics.hpp io/connections.hpp io/connections_traffic.hpp io/driver_choice.hpp io/kernel.hpp
     io/counter_reader.hpp io/forward_rules.hpp
-    io/programmer.hpp io/backend_prober.hpp ${bpf_headers}
+    io/programmer.hpp ${bpf_headers}
     io/firewall/chains.hpp io/firewall/forward_accept.hpp io/firewall/outside_clients.hpp
     io/ipset/client.hpp io/ipset/rules.hpp io/ipset/sets.hpp
     io/ipvs/cleanup.hpp io/ipvs/driver.hpp io/ipvs/guard.hpp io/ipvs/guards.hpp
@@ -79,7 +79,7 @@ muster_library(lb::io
     io/balancer.cpp io/balancer_cleanup.cpp
     io/counter_reader.cpp io/forward_rules.cpp
     io/connections.cpp io/driver_check.cpp io/driver_choice.cpp io/kernel.cpp io/programmer.cpp
-    io/backend_prober.cpp ${bpf_sources}
+    ${bpf_sources}
     io/firewall/chains.cpp io/firewall/forward_accept.cpp io/firewall/outside_clients.cpp
     io/ipset/client.cpp io/ipset/rules.cpp io/ipset/sets.cpp
     io/ipvs/cleanup.cpp io/ipvs/driver.cpp io/ipvs/guard.cpp io/ipvs/guard_iptables.cpp

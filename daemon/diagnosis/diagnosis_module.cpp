@@ -39,7 +39,7 @@ constexpr const char* kPortTopic = "port";
 constexpr std::size_t kMaxAppIdBytes = 450;  // an ID and a name fit into one query
 constexpr std::size_t kMaxPartRows = 20;     // of each kind in one node's response
 constexpr std::size_t kMaxImpairments = 20;
-constexpr Duration kFullProbeTimeout = lb::BackendProber::kTimeout + Duration{500};
+constexpr Duration kFullProbeTimeout = BackendProber::kTimeout + Duration{500};
 /// A refusal takes one round trip, and `muster wait` ignores timeouts.
 constexpr Duration kRefusalTimeout{300};
 

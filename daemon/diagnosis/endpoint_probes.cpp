@@ -18,7 +18,7 @@ boost::asio::awaitable<ProbeResults> EndpointProbes::run(Targets targets, Durati
     if (!recent_.contains(endpoint)) {
       if (recent_.size() == kMaxTracked) continue;
       const auto probe = recent_.emplace(endpoint, std::make_shared<Probe>()).first->second;
-      prober_->start(endpoint, is_protected, [probe](lb::ProbeResult result) {
+      prober_->start(endpoint, is_protected, [probe](ProbeResult result) {
         *probe = {result, Clock::now()};
       });
     }

@@ -8,8 +8,8 @@
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/awaitable.hpp>
 
+#include "base/io/backend_prober.hpp"
 #include "daemon/diagnosis/vip_status.hpp"
-#include "lb/io/backend_prober.hpp"
 
 namespace muster::daemon {
 
@@ -26,19 +26,19 @@ class EndpointProbes {
   using Targets = std::map<Endpoint, bool>;
 
   explicit EndpointProbes(const boost::asio::any_io_executor& control)
-      : prober_{std::make_shared<lb::BackendProber>(control)} {}
+      : prober_{std::make_shared<BackendProber>(control)} {}
 
   /// Returns the results that are known within `timeout`.
   boost::asio::awaitable<ProbeResults> run(Targets targets, Duration timeout);
 
  private:
   struct Probe {
-    std::optional<lb::ProbeResult> result;  // empty while it runs
+    std::optional<ProbeResult> result;  // empty while it runs
     TimePoint finished;
   };
 
   std::map<Endpoint, std::shared_ptr<Probe>> recent_;
-  std::shared_ptr<lb::BackendProber> prober_;
+  std::shared_ptr<BackendProber> prober_;
 };
 
 }  // namespace muster::daemon

@@ -20,9 +20,9 @@ bool is_static_backend(const Task& task) {
   return task.framework_id.str() == kExternalFramework;
 }
 
-const char* describe_probe(lb::ProbeResult result) {
-  if (result == lb::ProbeResult::accepted) return "accepts connections";
-  return result == lb::ProbeResult::refused ? "refuses connections" : "does not respond";
+const char* describe_probe(ProbeResult result) {
+  if (result == ProbeResult::accepted) return "accepts connections";
+  return result == ProbeResult::refused ? "refuses connections" : "does not respond";
 }
 
 /// Joins a VIP's backends with the tasks that declare it.
@@ -170,9 +170,9 @@ std::string NodeFacts::condition_of(const Task& task) const {
 
 Reason NodeFacts::probe_reason(const Endpoint& endpoint) const {
   const auto probe = probes.find(endpoint);
-  if (probe == probes.end() || probe->second == lb::ProbeResult::accepted) return Reason::ok;
-  return probe->second == lb::ProbeResult::refused ? Reason::connection_refused
-                                                   : Reason::connection_timeout;
+  if (probe == probes.end() || probe->second == ProbeResult::accepted) return Reason::ok;
+  return probe->second == ProbeResult::refused ? Reason::connection_refused
+                                               : Reason::connection_timeout;
 }
 
 void NodeFacts::add_inspection(const std::string& endpoint, api::Diagnosis& status) const {

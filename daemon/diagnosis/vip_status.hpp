@@ -8,15 +8,15 @@
 #include <vector>
 
 #include "api/diagnosis.hpp"
+#include "base/probe_schedule.hpp"
 #include "daemon/diagnosis/reasons.hpp"
-#include "lb/core/probe_schedule.hpp"
 #include "lb/io/balancer.hpp"
 
 // The status of a VIP and of its backends, as pure functions.
 namespace muster::daemon {
 
 using TaskList = std::vector<std::shared_ptr<const Task>>;
-using ProbeResults = std::map<Endpoint, lb::ProbeResult>;
+using ProbeResults = std::map<Endpoint, ProbeResult>;
 
 /// The facts that apply to all VIPs and apps of one request.
 struct NodeFacts {

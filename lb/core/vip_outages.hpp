@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "base/endpoint.hpp"
+#include "base/probe_schedule.hpp"
 #include "base/time.hpp"
-#include "lb/core/probe_schedule.hpp"
 
 namespace muster::lb {
 

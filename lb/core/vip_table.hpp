@@ -40,10 +40,10 @@
 
 #include "base/cluster_delta.hpp"
 #include "base/observation.hpp"
+#include "base/probe_schedule.hpp"
 #include "base/task.hpp"
 #include "lb/core/outliers.hpp"
 #include "lb/core/policy_scope.hpp"
-#include "lb/core/probe_schedule.hpp"
 #include "lb/core/published_ports.hpp"
 #include "lb/core/reserved_addresses.hpp"
 #include "lb/core/select.hpp"

@@ -14,8 +14,8 @@
 
 #include <boost/asio/steady_timer.hpp>
 
+#include "base/io/backend_prober.hpp"
 #include "base/io/named_pool.hpp"
-#include "lb/io/backend_prober.hpp"
 #include "lb/io/balancer.hpp"
 #include "lb/io/counter_reader.hpp"
 #include "lb/io/forward_rules.hpp"

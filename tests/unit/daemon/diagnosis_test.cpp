@@ -115,11 +115,11 @@ TEST_CASE("a last resort fails the VIP unless only its Mesos agent is unreachabl
 
 TEST_CASE("a probe overrides the load balancer's last result") {
   VipStatus vip = web_vip({serving(1)});
-  NodeFacts node{.probes = {{at("10.0.0.1:80"), lb::ProbeResult::refused}}};
+  NodeFacts node{.probes = {{at("10.0.0.1:80"), ProbeResult::refused}}};
   const TaskList tasks = shared_tasks({web_task(1)});
   CHECK(verdict_of(diagnose_vip(vip, tasks, node).status) == "failed connection_refused");
   vip.backends[0].fails = true;
-  node.probes.begin()->second = lb::ProbeResult::accepted;
+  node.probes.begin()->second = ProbeResult::accepted;
   CHECK(diagnose_vip(vip, tasks, node).status.is_ok());
 }
 

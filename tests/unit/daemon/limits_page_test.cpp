@@ -14,6 +14,7 @@
 
 #include <doctest/doctest.h>
 
+#include "base/probe_schedule.hpp"
 #include "cluster/core/cluster.hpp"
 #include "cluster/core/external.hpp"
 #include "cluster/core/records.hpp"
@@ -35,7 +36,6 @@
 #include "lb/core/forward.hpp"
 #include "lb/core/netns_choice.hpp"
 #include "lb/core/outliers.hpp"
-#include "lb/core/probe_schedule.hpp"
 #include "lb/core/slow_start.hpp"
 #include "lb/core/vip_table.hpp"
 #include "lb/io/connections.hpp"
@@ -187,7 +187,7 @@ constexpr Line kLines[] = {
      "of backends that start so many do so slowly, the rest at once"},
     {"Backends tracked by outlier detection", lb::Outliers::kMaxTracked, 0,
      "pasts are bounded, and forgotten in time"},
-    {"Backends ejected or being probed", lb::ProbeSchedule::kMaxTracked, 0,
+    {"Backends ejected or being probed", ProbeSchedule::kMaxTracked, 0,
      "probes are limited, and results for removed backends are ignored"},
 };
 

@@ -1,4 +1,4 @@
-#include "lb/io/backend_prober.hpp"
+#include "base/io/backend_prober.hpp"
 
 #include <optional>
 

@@ -1,4 +1,4 @@
-#include "lb/core/probe_schedule.hpp"
+#include "base/probe_schedule.hpp"
 
 #include <doctest/doctest.h>
 

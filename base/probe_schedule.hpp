@@ -13,7 +13,7 @@
 #include "base/endpoint.hpp"
 #include "base/time.hpp"
 
-namespace muster::lb {
+namespace muster {
 
 /// The result of a TCP probe from this node to a backend.
 enum class ProbeResult : std::uint8_t {
@@ -89,4 +89,4 @@ class ProbeSchedule {
   std::size_t ejected_count_ = 0;
 };
 
-}  // namespace muster::lb
+}  // namespace muster

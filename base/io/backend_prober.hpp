@@ -7,10 +7,10 @@
 #include <boost/asio/any_io_executor.hpp>
 
 #include "base/endpoint.hpp"
+#include "base/probe_schedule.hpp"
 #include "base/time.hpp"
-#include "lb/core/probe_schedule.hpp"
 
-namespace muster::lb {
+namespace muster {
 
 /// Probes backends with TCP connections that send no data. Control thread only.
 class BackendProber : public std::enable_shared_from_this<BackendProber> {
@@ -18,7 +18,8 @@ class BackendProber : public std::enable_shared_from_this<BackendProber> {
   /// The kernel needs 3 s to report that a host on the local subnet is unreachable.
   static constexpr Duration kTimeout{4000};
 
-  explicit BackendProber(boost::asio::any_io_executor control) : control_{std::move(control)} {}
+  explicit BackendProber(boost::asio::any_io_executor control, Duration timeout = kTimeout)
+      : control_{std::move(control)}, timeout_{timeout} {}
   BackendProber(const BackendProber&) = delete;
   BackendProber& operator=(const BackendProber&) = delete;
   ~BackendProber() { stop(); }
@@ -32,8 +33,9 @@ class BackendProber : public std::enable_shared_from_this<BackendProber> {
   struct Probe;
 
   boost::asio::any_io_executor control_;
+  Duration timeout_;
   std::set<std::shared_ptr<Probe>> in_flight_;
   unsigned next_port_ = 0;  // counts the source ports used for protected backends
 };
 
-}  // namespace muster::lb
+}  // namespace muster

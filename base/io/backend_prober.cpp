@@ -1,4 +1,4 @@
-#include "lb/io/backend_prober.hpp"
+#include "base/io/backend_prober.hpp"
 
 #include <utility>
 
@@ -12,7 +12,7 @@
 #include "base/policy_labels.hpp"
 #include "base/result.hpp"
 
-namespace muster::lb {
+namespace muster {
 
 namespace asio = boost::asio;
 using asio::ip::tcp;
@@ -49,8 +49,9 @@ bool open_for_policy(tcp::socket& socket, Family family, unsigned& next_port) {
 }  // namespace
 
 struct BackendProber::Probe {
-  Probe(const asio::any_io_executor& control, std::function<void(ProbeResult)> callback)
-      : socket{control}, deadline{control, kTimeout}, done{std::move(callback)} {}
+  Probe(const asio::any_io_executor& control, Duration timeout,
+        std::function<void(ProbeResult)> callback)
+      : socket{control}, deadline{control, timeout}, done{std::move(callback)} {}
   void close() {
     ErrorCode ignored;
     socket.close(ignored);
@@ -65,7 +66,7 @@ struct BackendProber::Probe {
 
 void BackendProber::start(const Endpoint& backend, bool is_protected,
                           std::function<void(ProbeResult)> done) {
-  const auto probe = std::make_shared<Probe>(control_, std::move(done));
+  const auto probe = std::make_shared<Probe>(control_, timeout_, std::move(done));
   in_flight_.insert(probe);
   if (is_protected && !open_for_policy(probe->socket, backend.address.family(), next_port_)) {
     // Policy might deny an ordinary probe, which would eject a healthy backend.
@@ -93,4 +94,4 @@ void BackendProber::stop() {
   for (const auto& probe : std::exchange(in_flight_, {})) probe->close();
 }
 
-}  // namespace muster::lb
+}  // namespace muster

@@ -1,8 +1,8 @@
-#include "lb/core/probe_schedule.hpp"
+#include "base/probe_schedule.hpp"
 
 #include <algorithm>
 
-namespace muster::lb {
+namespace muster {
 namespace {
 
 /// The due time of a probe that can start immediately, and therefore needs no timer.
@@ -138,4 +138,4 @@ std::map<Endpoint, ProbeSchedule::Ejection> ProbeSchedule::ejections(const Vip& 
   return result;
 }
 
-}  // namespace muster::lb
+}  // namespace muster
