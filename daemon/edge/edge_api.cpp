@@ -14,15 +14,12 @@
 #include "edge/io/certificate_watch.hpp"
 #include "edge/io/certs/fields.hpp"
 #include "edge/io/edge.hpp"
-#include "edge/io/haproxy_client.hpp"
 
 namespace muster::daemon {
 namespace {
 
 using edge::AppPort;
 using edge::ServedPort;
-
-constexpr Duration kStatsTimeout{3'000};
 
 /// The reasons of the instances that are unhealthy or unreachable.
 using OutOfService = std::map<TaskKey, Reason>;
@@ -321,13 +318,13 @@ Reply haproxy_stats_reply(const edge::Edge& edge, const cluster::Table& view) {
           instance.draining};
     }
   }
-  return {[backends = std::move(backends),
-           socket = edge.proxy().settings().stats_socket]() mutable -> HttpResponse {
-            const auto response = edge::query_socket(socket, "show stat", kStatsTimeout);
-            if (!response) return text_response("HAProxy is not responding\n", 503);
-            return text_response(edge::stats_csv(*response, std::move(backends)));
-          },
-          Cost::listing};
+  return {
+      [backends = std::move(backends), stats = edge.stats_collector()]() mutable -> HttpResponse {
+        const auto response = stats->read_csv();
+        if (!response) return text_response("HAProxy is not responding\n", 503);
+        return text_response(edge::stats_csv(*response, std::move(backends)));
+      },
+      Cost::listing};
 }
 
 void describe_app_routes(const edge::Edge& edge, const cluster::Table& view,

@@ -131,7 +131,7 @@ Edge::Controller::Controller(asio::any_io_executor control, asio::thread_pool& d
 
 Edge::Controller::~Controller() {
   worker_.join();
-  prober_.join();
+  stats_collector_->join();
 }
 
 void Edge::Controller::load_directory() {
@@ -172,8 +172,11 @@ asio::awaitable<void> Edge::Controller::run() {
 /// Only this function changes `apps_`, so the rest of an iteration sees a consistent state.
 asio::awaitable<void> Edge::Controller::apply_deltas() {
   if (policy_check_) apps_.set_policy_check(*std::exchange(policy_check_, std::nullopt));
-  if (connect_failures_)
-    apps_.set_connect_failures(*std::exchange(connect_failures_, std::nullopt));
+  apps_.set_connect_failures(ejections_.failures());
+  if (suspects_) {
+    ejections_.review(*std::exchange(suspects_, std::nullopt), apps_, Clock::now());
+    apps_.set_connect_failures(ejections_.failures());
+  }
   for (std::size_t tasks = 0; !deltas_.empty();) {
     tasks += deltas_.front().tasks.size();
     apps_.apply(deltas_.front(), options_.find_app);
@@ -196,14 +199,19 @@ asio::awaitable<void> Edge::Controller::apply_deltas() {
 }
 
 void Edge::Controller::check_reachability() {
+  for (const Endpoint& instance : ejections_.take_due(Clock::now())) {
+    prober_->start(instance, false, [this, instance](ProbeResult result) {
+      if (ejections_.record(instance, result, Clock::now())) timer_.cancel();
+    });
+  }
   if (!status_.responsive || Clock::now() < next_reachability_check_) return;
   next_reachability_check_ = TimePoint::max();
-  asio::post(prober_, [this, unreachable = apps_.unreachable_endpoints()] {
-    asio::post(control_, [this, failures = reachability_.run(unreachable)]() mutable {
+  stats_collector_->find_suspects([this](std::set<Endpoint> suspects) {
+    asio::post(control_, [this, suspects = std::move(suspects)]() mutable {
       const Duration interval = kReachabilityIntervalPerPort * std::ssize(apps_.ports());
       next_reachability_check_ = Clock::now() + std::max(kReachabilityInterval, interval);
-      if (!failures.empty()) timer_.cancel();
-      connect_failures_ = std::move(failures);
+      if (!suspects.empty()) timer_.cancel();
+      suspects_ = std::move(suspects);
     });
   });
 }
@@ -265,18 +273,9 @@ asio::awaitable<void> Edge::Controller::read_haproxy_state() {
 
 /// Frees the drained slots. Each query covers one backend, which keeps it cheap for HAProxy.
 asio::awaitable<void> Edge::Controller::find_idle_slots() {
-  std::vector<std::string> queries = proxy_.backends_short_of_slots();
-  if (queries.empty()) co_return;
-  for (std::string& query : queries) query = "show stat " + query + " 4 -1";
-  auto work = [lines = batch_commands(queries), socket = options_.settings.stats_socket] {
-    std::vector<StatsRow> servers;
-    for (const std::string& line : lines) {
-      const auto response = query_socket(socket, line);
-      if (!response) break;
-      std::ranges::move(parse_stats(*response), std::back_inserter(servers));
-    }
-    return servers;
-  };
+  const std::vector<std::string> backends = proxy_.backends_short_of_slots();
+  if (backends.empty()) co_return;
+  auto work = [&] { return stats_collector_->read_servers(backends); };
   auto working = on_worker<std::vector<StatsRow>>(worker_, std::move(work));
   const auto servers = co_await std::move(working);
   proxy_.release_idle_slots(servers);
@@ -318,7 +317,6 @@ asio::awaitable<std::vector<std::string>> Edge::Controller::reconcile() {
   auto updating = compute([&] {
     copy = std::make_unique<Proxy>(proxy_);
     commands = copy->apply_changes(apps_);
-    if (copy->consume_owners_changed()) stats_collector_->set_owners(copy->owners());
   });
   co_await std::move(updating);
   std::swap(proxy_, *copy);
@@ -330,13 +328,17 @@ asio::awaitable<void> Edge::Controller::update_running_process() {
   proxy_frozen_ = true;
   std::vector<std::string> commands = co_await reconcile();
   unfreeze_proxy();
-  if (proxy_.consume_owners_changed()) stats_collector_->set_owners(proxy_.owners());
-  std::vector<std::string> reassigned = proxy_.consume_reassigned_backends();
+  if (proxy_.consume_owners_changed()) {
+    std::vector<std::string> reassigned = proxy_.consume_reassigned_backends();
+    if (!status_.responsive) reassigned.clear();
+    // Only this coroutine changes the owners, so the worker can copy them.
+    auto assigning = on_worker<void>(
+        worker_, [&] { stats_collector_->set_owners(proxy_.owners(), reassigned); });
+    co_await std::move(assigning);
+  }
   if (commands.empty() || !status_.responsive) co_return;
   commands_.Increment(static_cast<double>(commands.size()));
-  auto work = [socket = options_.settings.stats_socket, commands = std::move(commands),
-               stats = stats_collector_, reassigned = std::move(reassigned)] {
-    stats->skip_counts(reassigned);
+  auto work = [socket = options_.settings.stats_socket, commands = std::move(commands)] {
     for (const std::string& command : commands) spdlog::debug("edge: {}", command);
     return send_commands(socket, batch_commands(commands));
   };
@@ -704,7 +706,8 @@ asio::awaitable<void> Edge::Controller::start_reload() {
     ReloadCounts before;
     ErrorCode error;
   };
-  auto work = [socket = options_.master_socket] {
+  auto work = [socket = options_.master_socket, stats = stats_collector_] {
+    (void)stats->read();  // the counters end with their process
     const auto before = query_socket(socket, "show proc");
     if (!before) return ReloadRequest{{}, before.error()};
     const auto response = query_socket(socket, "reload");

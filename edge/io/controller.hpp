@@ -11,15 +11,16 @@
 #include <prometheus/counter.h>
 #include <prometheus/gauge.h>
 
+#include "base/io/backend_prober.hpp"
 #include "base/io/log_once.hpp"
 #include "base/io/named_pool.hpp"
+#include "edge/core/ejections.hpp"
 #include "edge/core/file_selection.hpp"
 #include "edge/core/recovery.hpp"
 #include "edge/core/reload_schedule.hpp"
 #include "edge/io/config_directory.hpp"
 #include "edge/io/edge.hpp"
 #include "edge/io/port_checker.hpp"
-#include "edge/io/reachability.hpp"
 #include "edge/io/start_watch.hpp"
 
 namespace muster::edge {
@@ -96,9 +97,10 @@ class Edge::Controller {
   std::vector<EmptyApp> saved_apps_;  // likewise
   Apps apps_;
   TimePoint next_review_{};
-  ReachabilityCheck reachability_{options_.settings.stats_socket};  // used on prober_
-  NamedPool prober_{"edge-probes"};                  // its probes must not delay commands
-  std::optional<ConnectFailures> connect_failures_;  // not yet applied
+  Ejections ejections_;
+  std::shared_ptr<BackendProber> prober_ =
+      std::make_shared<BackendProber>(control_, Ejections::kProbeTimeout);
+  std::optional<std::set<Endpoint>> suspects_;  // not yet applied
   TimePoint next_reachability_check_{};
   Proxy proxy_;
   bool proxy_frozen_ = false;  // run() is suspended in a computation that depends on proxy_

@@ -1,10 +1,15 @@
 #include "edge/io/stats_collector.hpp"
 
-#include <set>
+#include <algorithm>
+#include <future>
+#include <iterator>
 #include <utility>
 
+#include <boost/asio/post.hpp>
 #include <prometheus/metric_family.h>
 
+#include "base/io/named_pool.hpp"
+#include "base/io/snapshot.hpp"
 #include "edge/io/haproxy_client.hpp"
 
 namespace muster::edge {
@@ -12,6 +17,7 @@ namespace {
 
 constexpr Duration kScrapeTimeout{1'000};  // this delays the whole scrape
 
+using TotalsByPort = std::map<AppPort, TrafficTotals>;
 using Family = prometheus::MetricFamily;
 
 Family family(const char* name, const char* help, prometheus::MetricType type) {
@@ -30,59 +36,113 @@ void put(Family& to, const AppPort& port, double value, const std::string& code 
   to.metric.push_back(std::move(metric));
 }
 
-/// A lower value means that HAProxy has reset its counters.
-std::uint64_t growth(std::uint64_t before, std::uint64_t now) {
-  return now >= before ? now - before : now;
+/// Returns the command lines that run `show stat` for each backend.
+std::vector<std::string> stat_queries(std::vector<std::string> backends, const char* filter) {
+  for (std::string& backend : backends) backend = "show stat " + backend + ' ' + filter;
+  return batch_commands(backends);
 }
 
 }  // namespace
 
-void StatsCollector::set_owners(const std::map<std::string, AppPort>& owners) {
-  const std::lock_guard lock{mutex_};
-  if (owners_ == owners) return;
-  owners_ = owners;
-  std::set<AppPort> served;
-  for (const auto& [backend, port] : owners_) served.insert(port);
-  std::erase_if(totals_, [&](const auto& total) { return !served.contains(total.first); });
-}
+/// Other threads use only call(), `totals` and `thread`.
+class StatsCollector::Reader {
+ public:
+  explicit Reader(std::string stats_socket) : socket{std::move(stats_socket)} {}
 
-void StatsCollector::skip_counts(const std::vector<std::string>& backends) {
-  std::vector<std::string> queries = backends;
-  for (std::string& query : queries) query = "show stat " + query + " 2 -1";
-  for (const std::string& line : batch_commands(queries)) {
-    const auto response = query_socket(socket_, line, kScrapeTimeout);
-    if (!response) return;
-    const std::lock_guard lock{mutex_};
-    for (const StatsRow& row : parse_stats(*response)) last_[row.backend] = row;
+  /// Runs `work` on the thread. Returns an empty value after `timeout`, and drops the work if it
+  /// has not begun by then, so that an unresponsive HAProxy cannot fill the queue.
+  template <class R>
+  R call(Duration timeout, std::function<R()> work) {
+    const auto result = std::make_shared<std::promise<R>>();
+    std::future<R> future = result->get_future();
+    boost::asio::post(thread, [waiting = std::weak_ptr{result}, work = std::move(work)] {
+      if (const auto promise = waiting.lock()) promise->set_value(work());
+    });
+    return future.wait_for(timeout) == std::future_status::ready ? future.get() : R{};
   }
-}
 
-void StatsCollector::add(const StatsRow& now) const {
-  StatsRow& last = last_[now.backend];
-  const auto owner = owners_.find(now.backend);
-  if (owner != owners_.end()) {
-    TrafficTotals& total = totals_[owner->second];
-    total.sessions += growth(last.total, now.total);
-    total.bytes_in += growth(last.bytes_in, now.bytes_in);
-    total.bytes_out += growth(last.bytes_out, now.bytes_out);
-    total.connect_errors += growth(last.connect_errors, now.connect_errors);
-    total.retries += growth(last.retries, now.retries);
-    for (const auto& [code, count] : now.responses) {
-      total.responses[code] += growth(last.responses[code], count);
+  /// Returns false if HAProxy does not respond.
+  bool count_backends(std::vector<std::string> backends) {
+    for (const std::string& line : stat_queries(std::move(backends), "2 -1")) {
+      const auto response = query_socket(socket, line + ";show info");
+      const auto process = response ? parse_process_info(*response) : std::nullopt;
+      if (!process) return false;
+      std::vector<StatsRow> rows = parse_stats(*response);
+      std::erase_if(rows, [](const StatsRow& row) { return row.server != "BACKEND"; });
+      counters.add_backends(process->pid, rows);
     }
-    total.open = now.sessions;
-    total.response_milliseconds = now.response_milliseconds;
+    return true;
   }
-  last = now;
+
+  bool refresh() {
+    const bool has_responded = count_backends({"-1"});  // all backends
+    totals.show(std::make_shared<const TotalsByPort>(counters.totals()));
+    return has_responded;
+  }
+
+  std::vector<StatsRow> servers_of(std::vector<std::string> backends) const {
+    std::vector<StatsRow> servers;
+    for (const std::string& line : stat_queries(std::move(backends), "4 -1")) {
+      const auto response = query_socket(socket, line);
+      if (!response) break;
+      std::ranges::move(parse_stats(*response), std::back_inserter(servers));
+    }
+    return servers;
+  }
+
+  std::string socket;
+  TrafficCounters counters;
+  SnapshotCell<TotalsByPort> totals{std::make_shared<const TotalsByPort>()};
+  NamedPool thread{"edge-stats"};  // last, so that it ends first
+};
+
+StatsCollector::StatsCollector(std::string socket)
+    : reader_{std::make_unique<Reader>(std::move(socket))} {}
+
+StatsCollector::~StatsCollector() {
+  join();
 }
 
-std::map<AppPort, TrafficTotals> StatsCollector::read() const {
-  const auto response = query_socket(socket_, "show stat -1 2 -1", kScrapeTimeout);
-  const std::lock_guard lock{mutex_};
-  if (response) {
-    for (const StatsRow& backend : parse_stats(*response)) add(backend);
-  }
-  return totals_;
+void StatsCollector::join() {
+  reader_->thread.join();
+}
+
+void StatsCollector::set_owners(std::map<std::string, AppPort> owners,
+                                std::vector<std::string> reassigned) {
+  const bool must_wait = !reassigned.empty();
+  boost::asio::post(reader_->thread, [this, owners = std::move(owners),
+                                      reassigned = std::move(reassigned)]() mutable {
+    reader_->count_backends(std::move(reassigned));
+    reader_->counters.set_owners(std::move(owners));
+  });
+  if (must_wait) reader_->call<bool>(kScrapeTimeout, [] { return true; });
+}
+
+TotalsByPort StatsCollector::read() const {
+  reader_->call<bool>(kScrapeTimeout, [this] { return reader_->refresh(); });
+  return SnapshotCell<TotalsByPort>::Reader{reader_->totals}.get();
+}
+
+std::vector<StatsRow> StatsCollector::read_servers(std::vector<std::string> backends) const {
+  return reader_->call<std::vector<StatsRow>>(
+      kSocketTimeout,
+      [this, backends = std::move(backends)] { return reader_->servers_of(backends); });
+}
+
+std::optional<std::string> StatsCollector::read_csv() const {
+  return reader_->call<std::optional<std::string>>(kSocketTimeout, [this] {
+    auto response = query_socket(reader_->socket, "show stat");
+    return response ? std::optional{*std::move(response)} : std::nullopt;
+  });
+}
+
+// Only the backends with new failures are queried for their servers, whose list is much longer.
+void StatsCollector::find_suspects(std::function<void(std::set<Endpoint>)> done) {
+  boost::asio::post(reader_->thread, [this, done = std::move(done)] {
+    reader_->refresh();
+    const std::set<std::string> failing = reader_->counters.take_failing_backends();
+    done(reader_->counters.add_servers(reader_->servers_of({failing.begin(), failing.end()})));
+  });
 }
 
 std::vector<Family> StatsCollector::Collect() const {

@@ -1,53 +1,46 @@
 #pragma once
 
-#include <cstdint>
+#include <functional>
 #include <map>
-#include <mutex>
+#include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include <prometheus/collectable.h>
 
-#include "base/result.hpp"
-#include "edge/core/routes.hpp"
-#include "edge/core/runtime_responses.hpp"
+#include "edge/core/traffic_counters.hpp"
 
 namespace muster::edge {
 
-/// An app port's traffic since the daemon first read the statistics. The counters never decrease,
-/// even after a reload or when a backend is reassigned.
-struct TrafficTotals {
-  std::uint64_t sessions = 0;  // requests, in HTTP mode
-  std::uint64_t bytes_in = 0;
-  std::uint64_t bytes_out = 0;
-  std::uint64_t connect_errors = 0;
-  std::uint64_t retries = 0;
-  std::map<std::string, std::uint64_t> responses;  // by class, "2xx"
-  std::uint64_t open = 0;                          // current sessions
-  std::uint64_t response_milliseconds = 0;         // the mean of the last 1,024
-};
-
-/// Reads HAProxy's statistics on demand. Thread-safe; blocks for at most one second.
+/// The only reader of HAProxy's statistics. It reads on its own thread, so the readings stay in
+/// order, and a long one delays no command. Any thread may call it. The functions that wait for
+/// HAProxy do so for at most a few seconds, and must not run on the control thread.
 class StatsCollector final : public prometheus::Collectable {
  public:
-  explicit StatsCollector(std::string socket) : socket_{std::move(socket)} {}
+  explicit StatsCollector(std::string socket);
+  ~StatsCollector() override;
 
-  /// Sets the app port that each backend is assigned to.
-  void set_owners(const std::map<std::string, AppPort>& owners);
-  /// Skips the unread counts of these backends, which belong to their previous apps.
-  void skip_counts(const std::vector<std::string>& backends);
-  /// Returns the totals of all served ports, or the previous totals if HAProxy does not respond.
+  /// Sets the app port that each backend is assigned to. If backends are `reassigned`, it first
+  /// waits for their unread counts, which belong to their previous apps.
+  void set_owners(std::map<std::string, AppPort> owners, std::vector<std::string> reassigned);
+  /// Returns the totals of all served ports, or the previous totals after waiting for one second.
   std::map<AppPort, TrafficTotals> read() const;
   std::vector<prometheus::MetricFamily> Collect() const override;
+  /// Returns the rows of these backends' servers.
+  std::vector<StatsRow> read_servers(std::vector<std::string> backends) const;
+  /// Returns the whole response to `show stat`, or nothing if HAProxy does not respond.
+  std::optional<std::string> read_csv() const;
+  /// Finds the instances with new failed connections, and calls `done` on the collector's thread.
+  /// Does not wait.
+  void find_suspects(std::function<void(std::set<Endpoint>)> done);
+  /// Waits for the pending work, and ends the thread.
+  void join();
 
  private:
-  void add(const StatsRow& now) const;
-
-  std::string socket_;
-  mutable std::mutex mutex_;
-  std::map<std::string, AppPort> owners_;
-  mutable std::map<std::string, StatsRow> last_;  // by backend
-  mutable std::map<AppPort, TrafficTotals> totals_;
+  class Reader;
+  std::unique_ptr<Reader> reader_;
 };
 
 }  // namespace muster::edge

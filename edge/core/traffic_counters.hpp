@@ -1,0 +1,58 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "edge/core/routes.hpp"
+#include "edge/core/runtime_responses.hpp"
+
+namespace muster::edge {
+
+/// An app port's traffic since the daemon first read the statistics. The counters never decrease,
+/// even after a reload or when a backend is reassigned.
+struct TrafficTotals {
+  std::uint64_t sessions = 0;  // requests, in HTTP mode
+  std::uint64_t bytes_in = 0;
+  std::uint64_t bytes_out = 0;
+  std::uint64_t connect_errors = 0;
+  std::uint64_t retries = 0;
+  std::map<std::string, std::uint64_t> responses;  // by class, "2xx"
+  std::uint64_t open = 0;                          // current sessions
+  std::uint64_t response_milliseconds = 0;         // the mean of the last 1,024
+};
+
+/// Converts successive readings of HAProxy's counters to totals by app port, and to new failures.
+/// The readings must arrive in the order in which HAProxy has produced them.
+class TrafficCounters {
+ public:
+  /// Sets the app port that each backend is assigned to.
+  void set_owners(std::map<std::string, AppPort> owners);
+  /// Adds the rows of some or all backends of the process `pid`.
+  void add_backends(std::uint64_t pid, const std::vector<StatsRow>& backends);
+  const std::map<AppPort, TrafficTotals>& totals() const noexcept { return totals_; }
+
+  /// Returns the apps' backends with failed connections since the last call.
+  std::set<std::string> take_failing_backends() { return std::exchange(failing_backends_, {}); }
+  /// Returns those of the servers that have failed connections since their last reading.
+  std::set<Endpoint> add_servers(const std::vector<StatsRow>& servers);
+
+ private:
+  /// The last readings of one process. Each process counts from zero.
+  struct Readings {
+    std::uint64_t pid = 0;
+    std::map<std::string, StatsRow> backends = {};
+    std::map<std::string, std::uint64_t> server_failures = {};  // by "backend/server"
+  };
+
+  std::map<std::string, AppPort> owners_;
+  Readings current_;
+  Readings previous_;  // during a reload, both processes respond
+  std::map<AppPort, TrafficTotals> totals_;
+  std::set<std::string> failing_backends_;
+};
+
+}  // namespace muster::edge
