@@ -46,14 +46,16 @@ struct Certificates {
 };
 BOOST_DESCRIBE_STRUCT(Certificates, (), (served, refused, unused))
 
-/// A route of `app` that receives no requests because the app `goes_to` takes precedence.
+/// A route of `app` that receives no requests because the app `goes_to` serves them.
 struct ShadowedRoute {
   std::string app;
   std::uint64_t port = 0;
   std::string what;
   std::string goes_to;
+  std::string role = {};  // of `app`: "outranked", "standby" or "displaced"
+  bool intended = false;  // the standby has an explicit, lower weight
 };
-BOOST_DESCRIBE_STRUCT(ShadowedRoute, (), (app, port, what, goes_to))
+BOOST_DESCRIBE_STRUCT(ShadowedRoute, (), (app, port, what, goes_to, role, intended))
 
 /// A label of one app that also applies to another app's requests.
 struct RouteOverride {

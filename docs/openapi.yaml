@@ -2232,7 +2232,7 @@ components:
           type: array
           items:
             type: object
-            required: [app, port, what, goes_to]
+            required: [app, port, what, goes_to, role, intended]
             properties:
               app:
                 description: ID of the app that receives no requests.
@@ -2246,6 +2246,13 @@ components:
               goes_to:
                 description: ID of the app that receives the requests.
                 type: string
+              role:
+                description: A `standby` takes over if the route's owner has no usable instance. That owner is then `displaced`.
+                type: string
+                enum: [outranked, standby, displaced]
+              intended:
+                description: The standby has an explicit, lower `BACKEND_WEIGHT`.
+                type: boolean
         overrides:
           description: Labels of one app that also apply to another app's requests, because their routes overlap.
           type: array

@@ -9,7 +9,7 @@ muster_library(edge::core
     core/access_rules.hpp core/canaries.hpp core/conditions.hpp core/host_patterns.hpp core/passthrough.hpp core/server_options.hpp
     core/canary_access.hpp core/culprit_search.hpp core/file_selection.hpp core/listeners.hpp
     core/cookies.hpp core/domains.hpp core/empty_apps.hpp core/recovery.hpp core/reload_schedule.hpp core/rule_files.hpp
-    core/port_matching.hpp core/task_versions.hpp core/ejections.hpp core/traffic_counters.hpp
+    core/port_matching.hpp core/task_versions.hpp core/ejections.hpp core/route_moves.hpp core/traffic_counters.hpp
   SOURCES
     core/additions.cpp core/runtime_responses.cpp core/apps.cpp core/backends.cpp core/runtime_commands.cpp core/compare.cpp core/config_text.cpp core/host_table.cpp
     core/label_names.cpp core/layout.cpp core/lookup.cpp core/dns_names.cpp core/marathon_lb_config.cpp core/dedicated_values.cpp core/port_rules.cpp
@@ -18,7 +18,7 @@ muster_library(edge::core
     core/access_rules.cpp core/canaries.cpp core/conditions.cpp core/host_patterns.cpp core/passthrough.cpp core/server_options.cpp
     core/canary_access.cpp core/culprit_search.cpp core/file_selection.cpp core/listeners.cpp
     core/cookies.cpp core/domains.cpp core/empty_apps.cpp core/recovery.cpp core/reload_schedule.cpp core/rule_files.cpp
-    core/port_matching.cpp core/task_versions.cpp core/ejections.cpp core/traffic_counters.cpp
+    core/port_matching.cpp core/task_versions.cpp core/ejections.cpp core/route_moves.cpp core/traffic_counters.cpp
   DEPENDS muster::base)
 
 muster_library(edge::io

@@ -61,8 +61,15 @@ std::string show_edge_problems(const api::Edge& ingress) {
     add(certificate.file + " is ignored: " + certificate.why);
   }
   for (const api::ShadowedRoute& route : ingress.shadowed) {
-    add(route.app + " receives no requests for " + route.what + ": " + route.goes_to +
-        " takes precedence");
+    if (route.role == "displaced") {
+      add(route.goes_to + " serves " + route.what + " until " + route.app +
+          " has a usable instance");
+    } else if (route.intended) {
+      add(route.app + " is the standby of " + route.goes_to + " for " + route.what);
+    } else {
+      add(route.app + " receives no requests for " + route.what + ": " + route.goes_to +
+          " takes precedence");
+    }
   }
   for (const api::RouteOverride& route : ingress.overrides) {
     add(route.label + " of " + route.by + " also applies to " + route.app +

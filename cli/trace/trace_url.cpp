@@ -211,7 +211,13 @@ class UrlTracer {
                   match_.replaced_app + " would take precedence but has no healthy instance");
     }
     for (const api::EdgeApp& other : ingress_.apps) {
-      if (other.status.reason != "route_shadowed" || !claims_same_route(other)) continue;
+      if (other.status.is_ok()) continue;
+      const api::ShadowedRoute* const lost = find_lost_route(other);
+      if (lost != nullptr && lost->role == "displaced") {
+        report_.add(Verdict::warning, "rule",
+                    other.app + " owns this route, but has no usable instance");
+      }
+      if (lost == nullptr || other.status.reason != "route_shadowed") continue;
       report_.add_diagnosis("conflict", other.app, other.status);
       if (!app_.standby) continue;
       report_.add(Verdict::unknown, "conflict",
@@ -229,15 +235,16 @@ class UrlTracer {
     }
   }
 
-  /// Returns true if `other` has lost the route of the traced request to the app.
-  bool claims_same_route(const api::EdgeApp& other) const {
+  /// Returns null unless `other` has lost the route of the traced request to the app.
+  const api::ShadowedRoute* find_lost_route(const api::EdgeApp& other) const {
     const std::string rule = describe_rule(app_, url_, match_.by_host);
     const std::string route =
         match_.by_host ? rule.substr(0, rule.find(' ')) : ':' + std::to_string(url_.port.number());
-    return std::ranges::any_of(ingress_.shadowed, [&](const api::ShadowedRoute& lost) {
+    const auto found = std::ranges::find_if(ingress_.shadowed, [&](const api::ShadowedRoute& lost) {
       return lost.app == other.app && lost.port == other.port && lost.goes_to == app_.app &&
              trim(lost.what, "/") == trim(route, "/");
     });
+    return found == ingress_.shadowed.end() ? nullptr : &*found;
   }
 
   /// Returns the address at which this command can reach HAProxy.

@@ -28,7 +28,7 @@ std::optional<api::Diagnosis> diagnose_shadowing(const api::EdgeApp& app,
   bool has_lost_host = false;
   for (const api::ShadowedRoute& route :
        std::ranges::equal_range(ingress.shadowed, app.app, {}, &api::ShadowedRoute::app)) {
-    if (route.port != app.port) continue;
+    if (route.port != app.port || route.intended) continue;
     parts.push_back("requests for " + route.what + " go to " + route.goes_to);
     has_lost_host = has_lost_host || route.what.find('/') != std::string::npos;
   }

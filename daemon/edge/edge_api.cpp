@@ -20,6 +20,7 @@ namespace {
 
 using edge::AppPort;
 using edge::ServedPort;
+using Role = edge::Shadowed::Role;
 
 /// The reasons of the instances that are unhealthy or unreachable.
 using OutOfService = std::map<TaskKey, Reason>;
@@ -137,7 +138,11 @@ api::HaproxyStatus haproxy_status(const edge::Edge& edge, TimePoint now) {
 }
 
 api::ShadowedRoute describe_shadowed(const edge::Shadowed& route) {
-  return {route.loser.app, route.loser.index, route.what, route.winner.app};
+  const char* const role = route.role == Role::standby     ? "standby"
+                           : route.role == Role::displaced ? "displaced"
+                                                           : "outranked";
+  return {route.loser.app,  route.loser.index, route.what, route.winner.app, role,
+          route.is_intended};
 }
 
 /// Sorted by app, as diagnose_route() requires.
@@ -359,16 +364,21 @@ void describe_app_routes(const edge::Edge& edge, const cluster::Table& view,
 }
 
 std::vector<std::string> route_conflicts(const edge::Edge& edge) {
+  std::vector<std::string> moved;
   std::vector<std::string> conflicts;
   for (const edge::Shadowed& route : edge.apps().routes().shadowed()) {
     const auto loser = edge.apps().ports().find(route.loser);
-    if (loser == edge.apps().ports().end() ||
-        loser->second.rules.availability != edge::Availability::usable) {
-      continue;
+    if (route.is_intended || loser == edge.apps().ports().end()) continue;
+    const std::string conflict =
+        route.what + " goes to " + route.winner.app + " instead of " + route.loser.app;
+    if (route.role == Role::displaced) {
+      moved.push_back(conflict + " (the owner, which has no usable instance)");
+    } else if (loser->second.rules.availability == edge::Availability::usable) {
+      conflicts.push_back(
+          conflict + (route.role == Role::standby ? " (which would take over in an outage)" : ""));
     }
-    conflicts.push_back(route.what + " goes to " + route.winner.app + " instead of " +
-                        route.loser.app);
   }
+  conflicts.insert(conflicts.begin(), moved.begin(), moved.end());  // only the first few are shown
   return conflicts;
 }
 

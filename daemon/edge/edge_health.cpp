@@ -91,7 +91,8 @@ void check_route_conflicts(const std::vector<std::string>& conflicts, HealthRepo
   if (conflicts.empty()) return;
   report.warn("route_shadowed",
               "Several apps claim the same ingress route: " + some_of(conflicts, kMaxListed) +
-                  "; give them different hosts, paths or ports");
+                  "; give them different hosts, paths or ports, or give an intended standby a "
+                  "lower BACKEND_WEIGHT");
 }
 
 }  // namespace muster::daemon

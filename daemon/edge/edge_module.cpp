@@ -10,6 +10,7 @@
 #include "base/io/either.hpp"
 #include "base/io/task_group.hpp"
 #include "base/policy_labels.hpp"
+#include "base/shown_text.hpp"
 #include "base/task_identity.hpp"
 #include "daemon/capabilities.hpp"
 #include "daemon/cluster_state.hpp"
@@ -49,9 +50,19 @@ std::string public_name(const edge::PortRules& rules) {
   return rules.hosts.front() + (rules.paths.empty() ? "" : rules.paths.front().text);
 }
 
+void report_moves(const edge::RouteMoves& moves, RecentChanges& changes) {
+  for (const auto& [apps, routes] : moves) {
+    std::string text =
+        printable("ingress traffic moved from " + apps.first + " to " + apps.second + ": " +
+                  some_of(std::vector(routes.begin(), routes.end()), kMaxListed));
+    spdlog::warn("edge: {}", text);
+    changes.note("other", std::move(text), std::chrono::system_clock::now());
+  }
+}
+
 }  // namespace
 
-EdgeModule::EdgeModule(Runtime& runtime, const ClusterState& state, GossipModule& gossip,
+EdgeModule::EdgeModule(Runtime& runtime, ClusterState& state, GossipModule& gossip,
                        const Scheduler& scheduler, DnsModule& dns)
     : runtime_{runtime}, state_{state}, gossip_{gossip}, scheduler_{scheduler}, dns_{dns} {
   const Config& config = runtime.config;
@@ -63,6 +74,9 @@ EdgeModule::EdgeModule(Runtime& runtime, const ClusterState& state, GossipModule
                               scheduler.has_app_list(framework)};
   };
   options.suspended_apps = [&scheduler] { return scheduler.suspended_apps(); };
+  options.on_route_moves = [&state](const edge::RouteMoves& moves) {
+    report_moves(moves, state.changes());
+  };
   edge_ = std::make_unique<edge::Edge>(runtime.control(), runtime.disk, std::move(options),
                                        runtime.registry);
   runtime.exposition.add(edge_->stats_collector());

@@ -29,7 +29,7 @@ class Scheduler;
 /// the edge nodes on all nodes.
 class EdgeModule final : public Module {
  public:
-  EdgeModule(Runtime& runtime, const ClusterState& state, GossipModule& gossip,
+  EdgeModule(Runtime& runtime, ClusterState& state, GossipModule& gossip,
              const Scheduler& scheduler, DnsModule& dns);
   ~EdgeModule() override;
 

@@ -49,16 +49,15 @@ class HostTableBuilder {
   HostTableBuilder(const std::string& host, const std::vector<const Claim*>& claims,
                    std::size_t host_claims, const std::set<AppPort>& absent)
       : host_{host}, claims_{claims}, host_claims_{host_claims} {
-    std::map<PathPrefix, std::vector<const Claim*>> rivals;
     for (std::size_t i = 0; i < host_claims; ++i) {
       for (const PathPrefix& path : paths_of(*claims[i]->rules)) {
-        rivals[canonical(path)].push_back(claims[i]);
+        rivals_[canonical(path)].push_back(claims[i]);
       }
     }
     for (std::size_t i = 0; i < claims.size(); ++i) {
       for (const PathPrefix& path : paths_of(*claims[i]->rules)) {
         add_match(i, path,
-                  i < host_claims ? find_successor(*claims[i], rivals[canonical(path)], absent)
+                  i < host_claims ? find_successor(*claims[i], rivals_[canonical(path)], absent)
                                   : *claims[i]);
       }
     }
@@ -184,7 +183,12 @@ class HostTableBuilder {
       const auto other = any_case ? exact_.find("/") : zone_of(path.text);
       if (other != (any_case ? exact_.end() : any_case_.end())) match |= other->second;
       if (match.target == index || canaries_.find(match.target) == &claim) return;
-      out_.shadowed.push_back({claim.to, claims_[match.target]->to, host_ + path.text});
+      const Claim& owner = *claims_[match.first];
+      const Claim& winner = *claims_[match.target];
+      const bool is_same_route = rivals_.at(canonical(path)).front() == &owner;
+      out_.shadowed.push_back(is_same_route
+                                  ? describe_rivalry(claim, owner, winner, host_ + path.text)
+                                  : Shadowed{claim.to, winner.to, host_ + path.text});
     };
     for (const PathPrefix& path : paths_of(*claim.rules)) check_path(path);
   }
@@ -192,6 +196,7 @@ class HostTableBuilder {
   const std::string& host_;
   const std::vector<const Claim*>& claims_;
   std::size_t host_claims_ = 0;  // the other claims are inherited from the wildcard
+  std::map<PathPrefix, std::vector<const Claim*>> rivals_;  // the claims with the same route
   Matches exact_;
   Matches any_case_;  // in lower case
   Canaries canaries_;
@@ -203,6 +208,19 @@ class HostTableBuilder {
 HostTable make_host_table(const std::string& host, const std::vector<const Claim*>& claims,
                           std::size_t host_claims, const std::set<AppPort>& absent) {
   return HostTableBuilder{host, claims, host_claims, absent}.make();
+}
+
+Shadowed describe_rivalry(const Claim& loser, const Claim& owner, const Claim& winner,
+                          std::string route) {
+  const bool is_displaced = loser.to == owner.to;
+  const PortRules& standby = *(is_displaced ? winner : loser).rules;
+  Shadowed out{loser.to, winner.to, std::move(route)};
+  if (standby.canary_percent || loser.to.app == winner.to.app ||
+      !is_at_least_as_strict(standby, *owner.rules))
+    return out;
+  out.role = is_displaced ? Shadowed::Role::displaced : Shadowed::Role::standby;
+  out.is_intended = standby.has_weight && standby.weight < owner.rules->weight;
+  return out;
 }
 
 const Claim& find_successor(const Claim& claim, const std::vector<const Claim*>& rivals,

@@ -29,6 +29,11 @@ HostTable make_host_table(const std::string& host, const std::vector<const Claim
 const Claim& find_successor(const Claim& claim, const std::vector<const Claim*>& rivals,
                             const std::set<AppPort>& absent);
 
+/// Describes a route that `winner` serves instead of `loser`. `owner` takes precedence among the
+/// three, and has exactly the same route.
+Shadowed describe_rivalry(const Claim& loser, const Claim& owner, const Claim& winner,
+                          std::string route);
+
 /// Returns the entry whose key is the longest prefix of `text`.
 template <class Map>
 typename Map::const_iterator find_longest(const Map& map, std::string_view text) {

@@ -274,6 +274,7 @@ class PortReader {
       const auto weight = parse_label_number<std::int64_t>(value);
       if (!weight) return reject_value("BACKEND_WEIGHT", value, "an integer");
       rules_.weight = *weight;
+      rules_.has_weight = true;
     }
     if (rules_.weight == 0 && has("PATH")) rules_.weight = 1;
     if (const auto value = text("PORT"); !value.empty()) {

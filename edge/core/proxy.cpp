@@ -28,6 +28,7 @@ bool Proxy::matches_known_state(const HaproxyState& state) const {
 
 void Proxy::adopt_haproxy_state(HaproxyState state) {
   if (matches_known_state(state)) return;
+  add_route_moves(state_.maps, state.maps, moves_);
   state_ = std::move(state);
   owners_.clear();
   for (const auto& [backend, text] : state_.maps[std::string{kOwnersMap}]) {
@@ -216,7 +217,10 @@ std::vector<std::string> Proxy::apply_changes(const Apps& apps) {
   if (routes) {
     const auto previous_owners = std::exchange(bind_owners_, {});
     assign_binds(apps);
-    if (bind_owners_ != previous_owners) write_all_ = true;
+    if (bind_owners_ != previous_owners) {
+      write_all_ = true;
+      record_listener_moves(apps, previous_owners);
+    }
     send_maps(apps, commands);
     write_maps_ = true;
   }
@@ -224,6 +228,20 @@ std::vector<std::string> Proxy::apply_changes(const Apps& apps) {
   // A backend keeps its last server until the maps have moved its routes to another app.
   std::ranges::stable_partition(commands, std::not_fn(is_deactivation));
   return commands;
+}
+
+/// The maps do not contain the service ports that have their own listener.
+void Proxy::record_listener_moves(const Apps& apps,
+                                  const std::map<Bind, AppPort>& previous_owners) {
+  const auto ports = state_.maps.find(kPortsMap);
+  for (const auto& [bind, before] : previous_owners) {
+    const auto now = bind_owners_.find(bind);
+    if (now == bind_owners_.end() || now->second.app == before.app) continue;
+    const bool was_mapped =
+        ports != state_.maps.end() && ports->second.contains(std::to_string(bind.port.number()));
+    if (was_mapped && !apps.ports().at(now->second).rules.dedicated.has_dedicated_bind()) continue;
+    moves_[{before.app, now->second.app}].insert(route_name(bind));
+  }
 }
 
 void Proxy::send_maps(const Apps& apps, std::vector<std::string>& commands) {
@@ -237,6 +255,7 @@ void Proxy::send_maps(const Apps& apps, std::vector<std::string>& commands) {
       append_map(file, known->second, maps[std::string{name}], commands);
     }
   }
+  add_route_moves(state_.maps, maps, moves_);
   state_.maps = std::move(maps);
 }
 
@@ -249,9 +268,8 @@ Routes::Tables Proxy::routes_for(const Apps& apps, const Assignment& places) {
   return apps.routes().without_instances(absent);
 }
 
-std::map<std::string, Map, std::less<>> Proxy::maps_of(const Apps& apps,
-                                                       const Assignment& places) const {
-  std::map<std::string, Map, std::less<>> maps;
+MapsByFile Proxy::maps_of(const Apps& apps, const Assignment& places) const {
+  MapsByFile maps;
   const auto backend_of = [&places](const AppPort& port) {
     const auto place = places.find(port);
     return place == places.end() ? kNoBackend : std::string_view{place->second};
@@ -345,6 +363,7 @@ void Proxy::assign_binds(const Apps& apps) {
       if (!reason.empty()) closed_ports_.emplace(port, std::move(reason));
     }
   }
+  forget_shared_ports(apps);
   for (std::size_t number = settings_.ports.first; number <= settings_.ports.last; ++number) {
     const auto port = Port::from(number);
     if (port && reservation_reason({*port, {}}, settings_).empty())
@@ -353,6 +372,22 @@ void Proxy::assign_binds(const Apps& apps) {
   const std::uint16_t https = needs_https ? settings_.https : 0;
   for (const std::uint16_t number : {settings_.http, https, settings_.app_ids}) {
     if (const auto port = Port::from(number)) wanted_binds_.insert({*port, {}});
+  }
+}
+
+/// An owner and its standby share a service port, so it is closed to neither.
+void Proxy::forget_shared_ports(const Apps& apps) {
+  std::set<Bind> contested;
+  for (const auto& [port, reason] : closed_ports_) {
+    const PortRules& rules = apps.ports().at(port).rules;
+    const Bind bind{*rules.port, rules.dedicated.bind_address};
+    if (bind_owners_.contains(bind)) contested.insert(bind);
+  }
+  for (const Bind& bind : contested) {
+    for (const Shadowed& route : apps.routes().shadowed(bind)) {
+      if (route.is_intended || route.role == Shadowed::Role::displaced)
+        closed_ports_.erase(route.loser);
+    }
   }
 }
 

@@ -15,6 +15,7 @@
 #include "edge/core/apps.hpp"
 #include "edge/core/config_text.hpp"
 #include "edge/core/layout.hpp"
+#include "edge/core/route_moves.hpp"
 #include "edge/core/runtime_commands.hpp"
 #include "edge/core/runtime_responses.hpp"
 #include "edge/core/validation.hpp"
@@ -24,7 +25,7 @@ namespace muster::edge {
 /// HAProxy's state, as reported by its stats socket or described by its configuration files.
 struct HaproxyState {
   Backends backends;
-  std::map<std::string, Map, std::less<>> maps;  // by file name
+  MapsByFile maps;
 };
 /// Returns the file names of all maps that muster maintains.
 std::vector<std::string_view> all_maps();
@@ -122,6 +123,8 @@ class Proxy {
   Routes::Tables current_routes(const Apps& apps) const { return routes_for(apps, layout_.now); }
   /// Returns the backends of the running process that have got a new app since the last call.
   std::vector<std::string> consume_reassigned_backends() { return std::exchange(reassigned_, {}); }
+  /// Returns the routes that have passed to another app since the last call.
+  RouteMoves consume_moves() { return std::exchange(moves_, {}); }
   const Backends& backends() const noexcept { return state_.backends; }
   /// Returns the app port that each backend is assigned to.
   const std::map<std::string, AppPort>& owners() const noexcept { return owners_; }
@@ -143,11 +146,13 @@ class Proxy {
   bool apply_exclusions();
   bool matches_known_state(const HaproxyState& state) const;
   void assign_binds(const Apps& apps);
+  void forget_shared_ports(const Apps& apps);
+  void record_listener_moves(const Apps& apps, const std::map<Bind, AppPort>& previous_owners);
   std::string claim_bind(const AppPort& port, const PortRules& rules);
   bool owns_listener(const AppPort& port, const PortRules& rules) const;
   void place_port(const Apps& apps, const AppPort& port, std::vector<std::string>& commands);
   void drain_unassigned_backends(std::vector<std::string>& commands);
-  std::map<std::string, Map, std::less<>> maps_of(const Apps& apps, const Assignment& places) const;
+  MapsByFile maps_of(const Apps& apps, const Assignment& places) const;
   static Routes::Tables routes_for(const Apps& apps, const Assignment& places);
   void send_maps(const Apps& apps, std::vector<std::string>& commands);
   std::string backend_file(const Apps& apps, const std::string& backend, const AppPort* port) const;
@@ -163,6 +168,7 @@ class Proxy {
   HaproxyState state_;
   std::map<std::string, AppPort> owners_;
   std::vector<std::string> reassigned_;
+  RouteMoves moves_;
   std::map<AppPort, BackendDemand> demands_;
   std::map<AppPort, std::size_t> unplaced_instances_;
   std::map<AppPort, ExcludedPort> pending_exclusions_;  // since the last reconcile()

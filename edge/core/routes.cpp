@@ -1,6 +1,7 @@
 #include "edge/core/routes.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <limits>
 #include <tuple>
 
@@ -67,6 +68,11 @@ AppPort service_port_owner(const std::map<std::string, std::vector<PortRules>, s
 }
 
 }  // namespace
+
+std::string route_name(const Bind& bind) {
+  return (bind.address ? bind.address->to_string() : std::string{}) + ':' +
+         std::to_string(bind.port.number());
+}
 
 bool operator<(const Claim& a, const Claim& b) {
   if (a.to.app.empty() != b.to.app.empty()) return b.to.app.empty();  // a domain's boundary
@@ -273,12 +279,22 @@ std::vector<Shadowed> Routes::shadowed() const {
     out.insert(out.end(), host.shadowed.begin(), host.shadowed.end());
   }
   for (const auto& [bind, claims] : binds_) {
-    const std::string where = (bind.address ? bind.address->to_string() : std::string{}) + ':' +
-                              std::to_string(bind.port.number());
-    const AppPort& owner = tables_.ports.at(bind);
-    for (const AppPort& claim : claims) {
-      if (claim != owner) out.push_back({claim, owner, where});
-    }
+    if (claims.size() > 1) std::ranges::move(shadowed(bind), std::back_inserter(out));
+  }
+  return out;
+}
+
+std::vector<Shadowed> Routes::shadowed(const Bind& bind) const {
+  const auto claim_of = [this](const AppPort& port) {
+    return Claim{port, &*std::ranges::find(apps_.at(port.app), port.index, &PortRules::index)};
+  };
+  const std::set<AppPort>& ports = binds_.at(bind);
+  const Claim owner = claim_of(service_port_owner(apps_, ports, ports));  // all equally available
+  const Claim winner = claim_of(tables_.ports.at(bind));
+  std::vector<Shadowed> out;
+  for (const AppPort& port : ports) {
+    if (port != winner.to)
+      out.push_back(describe_rivalry(claim_of(port), owner, winner, route_name(bind)));
   }
   return out;
 }

@@ -73,11 +73,21 @@ struct Bind {
   friend auto operator<=>(const Bind&, const Bind&) = default;
 };
 
-/// A route that receives no requests because another app takes precedence.
+/// Returns, for example, ":10001" or "192.0.2.1:10001".
+std::string route_name(const Bind&);
+
+/// A route that receives no requests because another app serves them.
 struct Shadowed {
+  enum class Role : std::uint8_t {
+    outranked,  // the loser would not receive the requests even if the owner failed
+    standby,    // the loser takes over if the owner has no usable instance
+    displaced,  // the loser is the owner, and a standby has taken over
+  };
   AppPort loser;
   AppPort winner;
   std::string what;  // "www.example.org/api", ":10001"
+  Role role = Role::outranked;
+  bool is_intended = false;  // the standby has an explicit weight below the owner's
   friend auto operator<=>(const Shadowed&, const Shadowed&) = default;
 };
 
@@ -136,6 +146,8 @@ class Routes {
   /// Returns the route for a request, or null if no app has one. See also look_up().
   const Route* find(std::string_view host, std::string_view path) const;
   std::vector<Shadowed> shadowed() const;
+  /// Returns the claims on one service port that receive no connections.
+  std::vector<Shadowed> shadowed(const Bind&) const;
   std::set<Override> overrides() const;
   /// Returns the ports whose wildcard rules exceed the limit for inheritance, with the wildcard.
   std::map<AppPort, std::string> uninherited() const;

@@ -73,6 +73,7 @@ struct PortRules {
   std::vector<std::string> hosts;  // lower case; see host_patterns.hpp
   std::vector<PathPrefix> paths;   // on each host; empty: all
   std::int64_t weight = 0;         // route priority; higher values match first
+  bool has_weight = false;         // a label sets `weight`
   Balance balance = Balance::round_robin;
   bool sticky = false;
   bool redirect_to_https = false;

@@ -328,6 +328,7 @@ asio::awaitable<void> Edge::Controller::update_running_process() {
   proxy_frozen_ = true;
   std::vector<std::string> commands = co_await reconcile();
   unfreeze_proxy();
+  options_.on_route_moves(proxy_.consume_moves());
   if (proxy_.consume_owners_changed()) {
     std::vector<std::string> reassigned = proxy_.consume_reassigned_backends();
     if (!status_.responsive) reassigned.clear();

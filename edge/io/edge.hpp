@@ -29,10 +29,11 @@ struct EdgeOptions {
   std::string crt_list;            // lists the valid certificates; may not exist yet
   std::string additions;           // the edge.d directory
   HaproxyPermissions permissions;  // HAProxy's permissions
-  /// Called on the control thread, like `suspended_apps`.
+  /// Called on the control thread, like the other functions.
   Apps::AppLookup find_app = [](const FrameworkId&, const std::string&) { return ScheduledApp{}; };
   /// Returns the apps that Marathon has scaled to zero.
   std::function<std::vector<std::pair<FrameworkId, const MarathonApp*>>()> suspended_apps = {};
+  std::function<void(const RouteMoves&)> on_route_moves = [](const RouteMoves&) {};
   Duration settings_check_interval{5'000};
   /// The interval for retrying rejected files in edge.d, whose cause may have disappeared.
   Duration rejected_retry_interval{60'000};

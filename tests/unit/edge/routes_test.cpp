@@ -36,10 +36,12 @@ TEST_CASE("edge routes: each prefix follows the first matching rule") {
   // Paths outside /api/v2 match a rule that precedes the others.
   routes.set(at("/all", "a.org", "/", "3"));
   CHECK(shown(routes) == "a.org/ → /all\na.org/api → /all\n");
-  CHECK((routes.shadowed() == std::vector<Shadowed>{{{"/api", 0}, {"/all", 0}, "a.org/api"},
-                                                    {{"/web", 0}, {"/all", 0}, "a.org/"},
-                                                    {{"/api", 0}, {"/all", 0}, ":10000"},
-                                                    {{"/web", 0}, {"/all", 0}, ":10000"}}));
+  constexpr auto kStandby = Shadowed::Role::standby;
+  CHECK((routes.shadowed() ==
+         std::vector<Shadowed>{{{"/api", 0}, {"/all", 0}, "a.org/api"},
+                               {{"/web", 0}, {"/all", 0}, "a.org/", kStandby},
+                               {{"/api", 0}, {"/all", 0}, ":10000", kStandby, true},
+                               {{"/web", 0}, {"/all", 0}, ":10000", kStandby}}));
   routes.erase("/all");
   routes.erase("/web");
   CHECK(shown(routes) == "a.org/api → /api\n");
