@@ -43,8 +43,10 @@ struct Certificates {
   std::vector<Certificate> served;
   std::vector<RejectedCertificate> refused;
   std::vector<RejectedCertificate> unused = {};  // the other files, which need no attention
+  /// The refused certificates that have expired, with the routed hosts that no other one covers.
+  std::vector<Certificate> expired = {};
 };
-BOOST_DESCRIBE_STRUCT(Certificates, (), (served, refused, unused))
+BOOST_DESCRIBE_STRUCT(Certificates, (), (served, refused, unused, expired))
 
 /// A route of `app` that receives no requests because the app `goes_to` serves them.
 struct ShadowedRoute {

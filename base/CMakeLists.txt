@@ -35,12 +35,17 @@ muster_library(base::io
 
 find_package(prometheus-cpp CONFIG REQUIRED COMPONENTS core)
 find_package(OpenSSL REQUIRED)
+muster_library(base::authorities
+  HEADERS io/http/authorities.hpp
+  SOURCES io/http/authorities.cpp
+  DEPENDS muster::base OpenSSL::SSL)
+
 muster_library(base::http
-  HEADERS io/http/ask.hpp io/http/ask_metrics.hpp io/http/authorities.hpp io/http/certificates.hpp io/http/connect.hpp io/http/redirect.hpp io/http/secret.hpp
+  HEADERS io/http/ask.hpp io/http/ask_metrics.hpp io/http/certificates.hpp io/http/connect.hpp io/http/redirect.hpp io/http/secret.hpp
     io/http/gzip_decoder.hpp io/http/session.hpp io/http/url.hpp io/http/validity.hpp
-  SOURCES io/http/ask.cpp io/http/ask_metrics.cpp io/http/authorities.cpp io/http/certificates.cpp io/http/connect.cpp io/http/redirect.cpp io/http/secret.cpp
+  SOURCES io/http/ask.cpp io/http/ask_metrics.cpp io/http/certificates.cpp io/http/connect.cpp io/http/redirect.cpp io/http/secret.cpp
     io/http/gzip_decoder.cpp io/http/session.cpp io/http/url.cpp
-  DEPENDS muster::base::io prometheus-cpp::core Boost::url OpenSSL::SSL)
+  DEPENDS muster::base::io muster::base::authorities prometheus-cpp::core Boost::url OpenSSL::SSL)
 
 # The memory allocator of the daemon and the benchmarks. Sanitizers provide their own.
 add_library(muster_allocator INTERFACE)

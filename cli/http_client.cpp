@@ -14,6 +14,7 @@
 #include <boost/beast/http/read.hpp>
 #include <boost/beast/http/string_body.hpp>
 
+#include "base/io/http/authorities.hpp"
 #include "base/io/to_asio.hpp"
 #include "base/io/token.hpp"
 #include "cli/block_on.hpp"
@@ -77,13 +78,16 @@ PeerCertificate peer_certificate(SSL* connection, const std::string& host) {
   const std::int64_t now = std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
   const bool matches =
       X509_check_host(certificate.get(), host.data(), host.size(), 0, nullptr) == 1;
+  const long result = SSL_get_verify_result(connection);
   return {.hosts = edge::certs::hosts_of(certificate.get()),
           .expiry_date = edge::certs::format_date(not_after),
-          .valid = matches && not_before <= now && now < not_after};
+          .valid = matches && not_before <= now && now < not_after,
+          .verify_error = result == X509_V_OK ? "" : X509_verify_cert_error_string(result)};
 }
 
 Operation request_tls(Request request, std::string host, HttpProbe& probe) {
   asio::ssl::context context{asio::ssl::context::tls_client};
+  muster::http::trust_system_authorities(context.native_handle());
   asio::ssl::stream<tcp::socket> tls{co_await asio::this_coro::executor, context};
   const auto server = to_asio<tcp::endpoint>(request.server);
   const auto [connect_error] = co_await tls.next_layer().async_connect(server, kToken);

@@ -24,8 +24,9 @@ Result<HttpReply> http_get(const Endpoint& server, const std::string& path, Dura
 
 struct PeerCertificate {
   std::vector<std::string> hosts;
-  std::string expiry_date;  // empty if the server presented no certificate
-  bool valid = false;       // for the requested host, today
+  std::string expiry_date;        // empty if the server presented no certificate
+  bool valid = false;             // for the requested host, today
+  std::string verify_error = {};  // empty if the chain verifies against the system's authorities
 };
 
 /// The result of a test request, of which only the response header is read.

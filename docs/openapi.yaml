@@ -2182,7 +2182,7 @@ components:
         certificates:
           description: TLS certificates.
           type: object
-          required: [served, refused, unused]
+          required: [served, refused, unused, expired]
           properties:
             served:
               description: Installed certificates.
@@ -2226,6 +2226,23 @@ components:
                     type: string
                   why:
                     description: What the file is used for, or why it is not used.
+                    type: string
+            expired:
+              description: Refused certificates that have expired while a route needs them.
+              type: array
+              items:
+                type: object
+                required: [file, hosts, ends]
+                properties:
+                  file:
+                    description: File name.
+                    type: string
+                  hosts:
+                    description: Routed hosts that no other certificate covers.
+                    type: array
+                    items: {type: string}
+                  ends:
+                    description: Expiry date.
                     type: string
         shadowed:
           description: Routes that receive no requests because another app takes precedence.

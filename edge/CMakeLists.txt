@@ -33,11 +33,11 @@ muster_library(edge::io
 find_package(OpenSSL REQUIRED)
 muster_library(edge::certs
   HEADERS io/haproxy_client.hpp io/certs/haproxy_check.hpp
-    io/certs/selection.hpp io/certs/fields.hpp io/certs/directories.hpp io/certs/pem.hpp io/certs/report.hpp io/certs/thumbprint.hpp
+    io/certs/selection.hpp io/certs/fields.hpp io/certs/directories.hpp io/certs/pem.hpp io/certs/report.hpp io/certs/thumbprint.hpp io/certs/trust.hpp
   SOURCES io/haproxy_client.cpp io/certs/haproxy_check.cpp
     io/certs/selection.cpp io/certs/fields.cpp io/certs/directories.cpp io/certs/pem.cpp io/certs/report.cpp io/certs/placeholder.cpp
-    io/certs/thumbprint.cpp
-  DEPENDS muster::base::io OpenSSL::SSL Boost::json)
+    io/certs/thumbprint.cpp io/certs/trust.cpp
+  DEPENDS muster::base::io muster::base::authorities OpenSSL::SSL Boost::json)
 
 add_executable(muster-edge-certs io/certs/main.cpp)
 target_link_libraries(muster-edge-certs PRIVATE muster_options muster::edge::certs)

@@ -327,6 +327,11 @@ class UrlTracer {
     if (!certificate.valid) return fail("clients receive " + name + " and will reject it");
     report_.add(Verdict::good, "tls",
                 "serves " + name + ", which expires on " + certificate.expiry_date);
+    if (certificate.verify_error.empty()) return;
+    report_.add(Verdict::warning, "tls",
+                "its chain does not verify against this host's authorities (" +
+                    certificate.verify_error +
+                    "), so only clients that trust its issuer accept it");
   }
 
   /// Reports HAProxy's actual response, which includes the effect of custom configuration.

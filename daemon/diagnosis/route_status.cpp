@@ -94,6 +94,20 @@ std::optional<api::Diagnosis> diagnose_closed_ports(const api::EdgeApp& app,
                         .next_step = "Correct the error that `muster edge` shows on the edge node"};
 }
 
+/// Plain HTTP still works, unless the app redirects it.
+std::optional<api::Diagnosis> diagnose_certificates(const api::EdgeApp& app,
+                                                    const api::Edge& ingress) {
+  for (const api::Certificate& expired : ingress.certificates.expired) {
+    const auto host = std::ranges::find_first_of(app.hosts, expired.hosts);
+    if (host == app.hosts.end() || ingress.haproxy.https_port == 0) continue;
+    return api::Diagnosis{.state = app.redirect_to_https ? "failed" : "degraded",
+                          .reason = "edge",
+                          .cause = "the certificate for " + *host + " expired on " + expired.ends,
+                          .next_step = "Renew " + expired.file + " on the edge node"};
+  }
+  return std::nullopt;
+}
+
 api::Diagnosis route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
                              const InstanceTally& instances, edge::Omission omission) {
   if (!ingress.haproxy.answers) {
@@ -124,7 +138,9 @@ api::Diagnosis route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
   }
   if (const auto closed = diagnose_closed_ports(app, ingress.haproxy)) return *closed;
   api::Diagnosis verdict = instances.verdict("instance");
-  if (verdict.has_failed() || (!app.waits_for_reload && app.without_slot == 0)) return verdict;
+  if (verdict.has_failed()) return verdict;
+  if (const auto expired = diagnose_certificates(app, ingress)) return *expired;
+  if (!app.waits_for_reload && app.without_slot == 0) return verdict;
   return diagnosis(Severity::degraded, Reason::reload_pending,
                    "HAProxy must be reloaded before it serves all instances");
 }

@@ -8,11 +8,11 @@
 #include "base/text.hpp"
 #include "daemon/diagnosis/reasons.hpp"
 #include "daemon/diagnosis/route_status.hpp"
+#include "daemon/edge/edge_certificates.hpp"
 #include "edge/core/domains.hpp"
 #include "edge/core/lookup.hpp"
 #include "edge/core/stats_csv.hpp"
 #include "edge/io/certificate_watch.hpp"
-#include "edge/io/certs/fields.hpp"
 #include "edge/io/edge.hpp"
 
 namespace muster::daemon {
@@ -180,18 +180,6 @@ api::RouteOverride describe_override(const edge::Override& route) {
           "HAPROXY_" + std::to_string(route.by.index) + '_' + route.label};
 }
 
-api::Certificates describe_certificates(const edge::CertificateWatch& certificates) {
-  const auto& report = certificates.report();
-  if (!report) return {};
-  api::Certificates out;
-  for (const auto& served : report->certificates) {
-    out.served.push_back({served.file, served.hosts, edge::certs::format_date(served.not_after)});
-  }
-  for (const auto& file : report->rejected) out.refused.push_back({file.file, file.reason});
-  for (const auto& file : report->unused) out.unused.push_back({file.file, file.reason});
-  return out;
-}
-
 void add_port_problems(const edge::Edge& edge, std::vector<api::EdgeProblem>& out) {
   for (const auto& [port, reason] : edge.proxy().closed_ports()) {
     const auto served = edge.apps().ports().find(port);
@@ -332,10 +320,12 @@ Reply haproxy_stats_reply(const edge::Edge& edge, const cluster::Table& view) {
       Cost::listing};
 }
 
-void describe_app_routes(const edge::Edge& edge, const cluster::Table& view,
-                         const RouteErrors& errors, const std::string& app, api::AppPart& part) {
+void describe_app_routes(const edge::Edge& edge, const edge::CertificateWatch& certificates,
+                         const cluster::Table& view, const RouteErrors& errors,
+                         const std::string& app, api::AppPart& part) {
   api::Edge context;
   context.haproxy = haproxy_status(edge, Clock::now());
+  context.certificates = describe_certificates(certificates, edge.apps());
   context.shadowed = shadowed_routes(edge);
   const std::string prefix = task_prefix(app);
   for (const auto& [port, served] : edge.apps().ports()) {
@@ -393,7 +383,7 @@ Reply edge_reply(const edge::Edge& edge, const edge::CertificateWatch& certifica
     places.emplace(port, edge.proxy().placement_of(port));
   }
   api::Edge out{.haproxy = haproxy_status(edge, Clock::now()),
-                .certificates = describe_certificates(certificates),
+                .certificates = describe_certificates(certificates, edge.apps()),
                 .shadowed = shadowed_routes(edge),
                 .overrides = convert_all(edge.apps().routes().overrides(), describe_override),
                 .problems = describe_problems(edge, health_port_error),

@@ -25,8 +25,9 @@ Reply edge_reply(const edge::Edge& edge, const edge::CertificateWatch& certifica
                  const RouteErrors& errors, const Request& request);
 
 /// Adds the app's routes and the errors in its ingress labels to `part`.
-void describe_app_routes(const edge::Edge& edge, const cluster::Table& view,
-                         const RouteErrors& errors, const std::string& app, api::AppPart& part);
+void describe_app_routes(const edge::Edge& edge, const edge::CertificateWatch& certificates,
+                         const cluster::Table& view, const RouteErrors& errors,
+                         const std::string& app, api::AppPart& part);
 /// Describes each route that its owner or an app with instances loses to another app, except for
 /// those with an intended standby.
 std::vector<std::string> route_conflicts(const edge::Edge& edge);

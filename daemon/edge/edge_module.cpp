@@ -18,6 +18,7 @@
 #include "daemon/diagnosis/app_health.hpp"
 #include "daemon/dns/dns_module.hpp"
 #include "daemon/edge/edge_api.hpp"
+#include "daemon/edge/edge_certificates.hpp"
 #include "daemon/edge/edge_health.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/scheduler.hpp"
@@ -319,7 +320,7 @@ std::optional<self_test::IngressPlan> EdgeModule::self_test_plan() const {
 void EdgeModule::describe_app(const std::string& app, api::AppPart& part) const {
   if (edge_ == nullptr) return;
   part.edge_groups = runtime_.config.edge.scope.groups;
-  describe_app_routes(*edge_, state_.view(), route_errors_, app, part);
+  describe_app_routes(*edge_, *certificates_, state_.view(), route_errors_, app, part);
 }
 
 std::vector<api::Impairment> EdgeModule::rejected_apps() const {
@@ -375,15 +376,7 @@ void EdgeModule::check_health(HealthReport& report) {
     route_conflicts_ = route_conflicts(*edge_);
   }
   check_route_conflicts(route_conflicts_, report);
-
-  if (!certificates_->report()) return;
-  for (const auto& one : certificates_->report()->certificates) {
-    report.certificates.push_back(
-        {"The ingress certificate " + one.file, one.not_before, one.not_after});
-  }
-  for (const auto& one : certificates_->report()->rejected) {
-    report.rejected_certificates.push_back(one.file + ": " + one.reason);
-  }
+  check_edge_certificates(*certificates_, edge_->apps(), report);
 }
 
 }  // namespace muster::daemon

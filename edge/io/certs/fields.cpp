@@ -36,6 +36,11 @@ std::vector<std::string> hosts_of(const X509* certificate) {
   return {hosts.begin(), hosts.end()};
 }
 
+bool covers_host(const std::vector<std::string>& hosts, const std::string& host) {
+  const std::string wildcard = '*' + host.substr(std::min(host.find('.'), host.size()));
+  return std::ranges::binary_search(hosts, host) || std::ranges::binary_search(hosts, wildcard);
+}
+
 std::int64_t unix_time(const ASN1_TIME* time) {
   std::tm fields{};
   return ASN1_TIME_to_tm(time, &fields) == 1 ? timegm(&fields) : 0;

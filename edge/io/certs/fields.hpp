@@ -10,6 +10,9 @@ namespace muster::edge::certs {
 /// Returns the names by which HAProxy selects a certificate, sorted and in lowercase.
 std::vector<std::string> hosts_of(const X509* certificate);
 
+/// Returns true if the sorted `hosts` have the host or its wildcard.
+bool covers_host(const std::vector<std::string>& hosts, const std::string& host);
+
 /// Returns Unix time, or 0 if the value is invalid.
 std::int64_t unix_time(const ASN1_TIME* time);
 

@@ -29,6 +29,7 @@
 #include "edge/io/certs/haproxy_check.hpp"
 #include "edge/io/certs/report.hpp"
 #include "edge/io/certs/thumbprint.hpp"
+#include "edge/io/certs/trust.hpp"
 
 namespace muster::edge::certs {
 namespace {
@@ -115,6 +116,8 @@ int install_certificates(const std::string& directory, const std::string& state,
   std::string seen;
   Selection selection;
   Result<void> written;
+  const auto report = read_text(fs::path{state} / kReportFile);
+  const Report previous = read_report(report ? *report : "").value_or(Report{});
   // Repeat until the files are stable, so that a series of changes causes only one reload.
   for (int pass = 0; pass < kMaxPasses; ++pass) {
     const std::string signature = signature_of(directory);
@@ -127,6 +130,7 @@ int install_certificates(const std::string& directory, const std::string& state,
     exclude_rejected_by_haproxy(selection, state);
     InstalledCopies copies{state, selection};
     copies.restore_previous(selection, now());
+    find_untrusted_replacements(selection, previous, now());
     written = copies.write(selection);
     changed = changed || copies.changed();
     if (written) written = save_period(state, selection.stable);

@@ -33,11 +33,27 @@ Report::Certificate read_certificate(const json::object& object) {
   Report::Certificate out{.file = text_member(object, "file"),
                           .hosts = {},
                           .not_before = time_member(object, "begins"),
-                          .not_after = time_member(object, "ends")};
+                          .not_after = time_member(object, "ends"),
+                          .verify_error = text_member(object, "verify_error"),
+                          .replaced_file = text_member(object, "replaced_file"),
+                          .replaced_until = time_member(object, "replaced_until")};
+  out.is_verified = object.contains("verify_error") && out.verify_error.empty();
   for (const json::value& host : array_member(object, "hosts")) {
     if (host.is_string()) out.hosts.emplace_back(host.as_string());
   }
   return out;
+}
+
+json::object certificate_json(const ValidCertificate& certificate) {
+  json::array hosts;
+  for (const std::string& host : certificate.hosts) hosts.emplace_back(printable(host));
+  return {{"file", printable(certificate.file)},
+          {"hosts", std::move(hosts)},
+          {"begins", certificate.not_before},
+          {"ends", certificate.not_after},
+          {"verify_error", certificate.verify_error},
+          {"replaced_file", printable(certificate.replaced_file)},
+          {"replaced_until", certificate.replaced_until}};
 }
 
 json::array files_json(std::vector<RejectedFile> files) {
@@ -69,15 +85,12 @@ std::string report_text(const Selection& selection, const std::vector<std::strin
           served.listed ? "used only for " + join(served.remaining_hosts) : "superseded";
       unused.push_back({served.file, use + ": " + served.superseded});
     }
-    json::array hosts;
-    for (const std::string& host : served.hosts) hosts.emplace_back(printable(host));
-    if (!served.listed) continue;
-    certificates.push_back(json::object{{"file", printable(served.file)},
-                                        {"hosts", std::move(hosts)},
-                                        {"begins", served.not_before},
-                                        {"ends", served.not_after}});
+    if (served.listed) certificates.push_back(certificate_json(served));
   }
+  json::array expired;
+  for (const ValidCertificate& one : selection.expired) expired.push_back(certificate_json(one));
   return json::serialize(json::object{{"certificates", std::move(certificates)},
+                                      {"expired", std::move(expired)},
                                       {"refused", files_json(selection.rejected)},
                                       {"unused", files_json(std::move(unused))},
                                       {"copies", json::value_from(copies)}}) +
@@ -91,6 +104,9 @@ std::optional<Report> read_report(std::string_view text) {
   Report report;
   for (const json::value& one : array_member(document.as_object(), "certificates")) {
     if (one.is_object()) report.certificates.push_back(read_certificate(one.as_object()));
+  }
+  for (const json::value& one : array_member(document.as_object(), "expired")) {
+    if (one.is_object()) report.expired.push_back(read_certificate(one.as_object()));
   }
   report.rejected = read_files(array_member(document.as_object(), "refused"));
   report.unused = read_files(array_member(document.as_object(), "unused"));

@@ -18,8 +18,14 @@ struct Report {
     std::vector<std::string> hosts;
     std::int64_t not_before = 0;  // Unix time
     std::int64_t not_after = 0;
+    bool is_verified = false;  // false in the report of an earlier release
+    // As in ValidCertificate.
+    std::string verify_error = {};
+    std::string replaced_file = {};
+    std::int64_t replaced_until = 0;
   };
   std::vector<Certificate> certificates;
+  std::vector<Certificate> expired;  // these are among `rejected`
   std::vector<RejectedFile> rejected;
   std::vector<RejectedFile> unused;
   /// The file names that an SSL_CERT label can refer to.

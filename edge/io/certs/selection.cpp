@@ -10,6 +10,7 @@
 
 #include "edge/io/certs/fields.hpp"
 #include "edge/io/certs/pem.hpp"
+#include "edge/io/certs/trust.hpp"
 
 namespace muster::edge::certs {
 namespace {
@@ -167,8 +168,12 @@ void select_in_directory(const Directory& directory, std::int64_t now, Selection
                                     .not_before = unix_time(X509_get0_notBefore(pair.leaf)),
                                     .not_after = unix_time(X509_get0_notAfter(pair.leaf)),
                                     .key_type = EVP_PKEY_base_id(pair.key),
-                                    .self_signed = is_self_signed(pair.leaf)});
+                                    .self_signed = is_self_signed(pair.leaf),
+                                    .verify_error = verify_chain(pair.leaf, pair.chain)});
         continue;
+      } else if (const std::int64_t end = unix_time(X509_get0_notAfter(pair.leaf)); end <= now) {
+        selection.expired.push_back(
+            {.file = file.source->file, .pem = {}, .hosts = hosts_of(pair.leaf), .not_after = end});
       }
     }
     if (reason.empty()) {
@@ -194,9 +199,7 @@ void yield_to_issued(ValidCertificate& served, const std::vector<ValidCertificat
   std::vector<std::string> hosts = served.hosts;
   for (const ValidCertificate& other : all) {
     const auto is_covered = [&other](const std::string& host) {
-      const std::string wildcard = '*' + host.substr(std::min(host.find('.'), host.size()));
-      return std::ranges::binary_search(other.hosts, host) ||
-             std::ranges::binary_search(other.hosts, wildcard);
+      return covers_host(other.hosts, host);
     };
     if (other.self_signed || std::erase_if(hosts, is_covered) == 0) continue;
     served.superseded = "it is self-signed, and " + other.file + " has an issued certificate";

@@ -27,6 +27,10 @@ struct ValidCertificate {
   bool listed = true;
   std::string superseded = {};  // which file serves some or all of its hosts instead, and why
   std::vector<std::string> remaining_hosts = {};  // empty unless it serves only some of its hosts
+  std::string verify_error = {};  // empty if the chain verifies against the system's authorities
+  /// If it does not verify: the file of a certificate that did, and that it has replaced.
+  std::string replaced_file = {};
+  std::int64_t replaced_until = 0;  // when that one expires; 0 if it is still among the files
 };
 
 struct RejectedFile {
@@ -44,7 +48,8 @@ struct Selection {
   std::vector<ValidCertificate> served;  // sorted by file name
   std::vector<RejectedFile> rejected;
   Period stable = {};  // no certificate becomes valid or expires within this period
-  std::vector<RejectedFile> unused = {};  // files that are not served, and need no attention
+  std::vector<RejectedFile> unused = {};       // files that are not served, and need no attention
+  std::vector<ValidCertificate> expired = {};  // among `rejected`; without `pem`
 };
 
 /// Pairs the certificates with their keys, and rejects those that are unusable at the Unix time
