@@ -21,10 +21,12 @@ struct HaproxyStatus {
   std::string last_error;
   std::uint64_t app_id_port = 0;
   std::vector<std::uint64_t> open_ports = {};
+  bool at_connection_limit = false;
 };
 BOOST_DESCRIBE_STRUCT(HaproxyStatus, (),
                       (answers, version, pid, addresses, http_port, https_port, own_lines,
-                       wants_reload, last_reload_seconds, last_error, app_id_port, open_ports))
+                       wants_reload, last_reload_seconds, last_error, app_id_port, open_ports,
+                       at_connection_limit))
 
 struct Certificate {
   std::string file;

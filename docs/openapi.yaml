@@ -2135,7 +2135,7 @@ components:
           description: State of HAProxy.
           type: object
           required: [answers, version, pid, addresses, http_port, https_port, own_lines, wants_reload,
-            last_reload_seconds, last_error, app_id_port, open_ports]
+            last_reload_seconds, last_error, app_id_port, open_ports, at_connection_limit]
           properties:
             answers:
               description: True if HAProxy responds to the daemon.
@@ -2179,6 +2179,9 @@ components:
               description: Ports that the configuration opens, in ascending order; empty if HAProxy does not respond.
               type: array
               items: {type: integer}
+            at_connection_limit:
+              description: HAProxy has reached its global `maxconn`, so new clients wait.
+              type: boolean
         certificates:
           description: TLS certificates.
           type: object

@@ -139,6 +139,12 @@ api::Diagnosis route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
   if (const auto closed = diagnose_closed_ports(app, ingress.haproxy)) return *closed;
   api::Diagnosis verdict = instances.verdict("instance");
   if (verdict.has_failed()) return verdict;
+  if (ingress.haproxy.at_connection_limit) {
+    return {.state = "degraded",
+            .reason = "edge",
+            .cause = "HAProxy has reached its connection limit, so new clients wait",
+            .next_step = "Raise `maxconn` in edge.d/global.cfg on the edge node"};
+  }
   if (const auto expired = diagnose_certificates(app, ingress)) return *expired;
   if (!app.waits_for_reload && app.without_slot == 0) return verdict;
   return diagnosis(Severity::degraded, Reason::reload_pending,

@@ -134,7 +134,8 @@ api::HaproxyStatus haproxy_status(const edge::Edge& edge, TimePoint now) {
           .last_reload_seconds = seconds_since(status.last_reload, now),
           .last_error = std::move(error),
           .app_id_port = settings.app_ids,
-          .open_ports = std::move(open_ports)};
+          .open_ports = std::move(open_ports),
+          .at_connection_limit = status.responsive && status.is_at_connection_limit};
 }
 
 api::ShadowedRoute describe_shadowed(const edge::Shadowed& route) {

@@ -31,6 +31,10 @@ void report_worst_problem(const EdgeHealth& edge, HealthReport& report) {
                 "HTTPS is down on this node: the certificates in " + edge.emptied_directory +
                     " were deleted; run `systemctl start muster-edge-certs`",
                 Gate::closed);
+  } else if (edge.is_at_connection_limit) {
+    report.fail("edge",
+                "The ingress accepts no new connections: HAProxy has reached its limit; raise "
+                "`maxconn` in edge.d/global.cfg");
   } else if (!edge.access_rules_error.empty()) {
     report.warn("edge", edge.access_rules_error + "; run `muster edge` for details");
   } else if (edge.has_failed_installation) {

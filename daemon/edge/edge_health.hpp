@@ -27,6 +27,7 @@ struct EdgeHealth {
   bool has_closed_rules = false;  // ports are closed because of `access_rules_error`
   bool is_scheduler_unreachable = false;
   std::set<std::string> unenforced_rule_files = {};  // HAProxy serves without their access rules
+  bool is_at_connection_limit = false;
 };
 
 /// Reports the most serious problem of the ingress, and the rejected files in edge.d.

@@ -296,7 +296,9 @@ std::optional<self_test::IngressPlan> EdgeModule::self_test_plan() const {
                           proxy.accepts_digest(status.config_digest);
   if (!is_current) return self_test::IngressPlan{};
   const edge::MainSettings& settings = proxy.settings();
-  self_test::IngressPlan plan{.open_ports = edge_->open_ports(), .https_port = settings.https};
+  self_test::IngressPlan plan{.open_ports = edge_->open_ports(),
+                              .https_port = settings.https,
+                              .is_at_connection_limit = status.is_at_connection_limit};
   std::ranges::copy_if(settings.addresses, std::back_inserter(plan.addresses), &IpAddress::is_v4);
   const edge::ServicePorts service_ports = proxy.service_ports(edge_->apps());
   for (const Port port : plan.open_ports) {
@@ -368,6 +370,7 @@ void EdgeModule::check_health(HealthReport& report) {
     health.files_with_ignored_lines.insert(file);
   health.access_rules_error = access_rules_error(*edge_);
   health.unenforced_rule_files = edge_->proxy().settings().closed_at_start;
+  health.is_at_connection_limit = status.is_at_connection_limit;
   health.has_closed_rules = !edge_->closed_rule_files().empty();
   health.is_scheduler_unreachable = scheduler_.connection() == Scheduler::Connection::unreachable;
   check_edge(health, report);

@@ -44,7 +44,14 @@ std::string exchange_request(const UniqueFd& socket, bool tls) {
   return {response.data(), size};
 }
 
-Check request_reserved_route(const Endpoint& target, bool tls) {
+/// An `http-after-response` rule can delete the header, so the exact form counts too.
+bool is_reserved_response(std::string_view response) {
+  return response.find(edge::kSelfTestHeader) != std::string_view::npos ||
+         response.starts_with(
+             "HTTP/1.1 200 OK\r\ncontent-length: 2\r\ncontent-type: text/plain\r\n");
+}
+
+Check request_reserved_route(const Endpoint& target, const IngressPlan& plan) {
   const UniqueFd socket{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
   for (const int option : {SO_RCVTIMEO, SO_SNDTIMEO}) {
     (void)::setsockopt(socket.get(), SOL_SOCKET, option, &kIngressTimeout, sizeof kIngressTimeout);
@@ -57,9 +64,12 @@ Check request_reserved_route(const Endpoint& target, bool tls) {
     const ErrorCode error = netlink::errno_code(errno == EINPROGRESS ? ETIMEDOUT : errno);
     return Check::skipped("cannot connect to " + to_string(target) + ": " + error.message());
   }
-  const std::string response = exchange_request(socket, tls);
-  if (response.find(edge::kSelfTestHeader) != std::string::npos) return {};
-  return Check::failure("Requests to the ingress at " + to_string(target) + " fail: " +
+  const std::string response = exchange_request(socket, target.port.number() == plan.https_port);
+  if (is_reserved_response(response)) return {};
+  const std::string failure = "Requests to the ingress at " + to_string(target) + " fail: ";
+  if (response.empty() && plan.is_at_connection_limit)
+    return Check::failure(failure + "HAProxy has reached `maxconn`");
+  return Check::failure(failure +
                         (response.empty()
                              ? "HAProxy does not respond, or another program has the port"
                              : "another program responds") +
@@ -99,7 +109,7 @@ Check check_ingress(const IngressPlan& plan) {
     if (!is_shared && !plan.sampled_ports.contains(port)) continue;
     for (const IpAddress& address : addresses) {
       for (int i = 0; i < (is_shared ? kRequestsForSharedPort : 1); ++i) {
-        Check check = request_reserved_route({address, port}, port.number() == plan.https_port);
+        Check check = request_reserved_route({address, port}, plan);
         if (check.outcome != Outcome::passed) return check;
       }
     }

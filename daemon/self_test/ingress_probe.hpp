@@ -16,6 +16,7 @@ struct IngressPlan {
   std::set<Port> sampled_ports = {};
   std::uint16_t https_port = 0;
   std::vector<IpAddress> addresses = {};  // the IPv4 listen addresses
+  bool is_at_connection_limit = false;
 };
 
 /// Checks the kernel's list of listeners, and sends requests to the reserved route. Blocks.

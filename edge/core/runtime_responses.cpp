@@ -87,6 +87,8 @@ std::optional<ProcessInfo> parse_process_info(std::string_view response) {
     if (name == "Pid") info.pid = number(value);
     if (name == "Version") info.version = value;
     if (name == "description") info.description = value;
+    if (name == "CurrConns") info.connections = number(value);
+    if (name == "Maxconn") info.max_connections = number(value);
     if (name == "Uptime_sec") info.uptime_seconds = number(value);
   }
   return info.pid == 0 || info.version.empty() ? std::nullopt : std::optional{info};

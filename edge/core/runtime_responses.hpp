@@ -27,6 +27,8 @@ struct ProcessInfo {
   std::string version;
   std::string description;  // see main_config_text()
   std::uint64_t uptime_seconds = 0;
+  std::uint64_t connections = 0;
+  std::uint64_t max_connections = 0;
   friend bool operator==(const ProcessInfo&, const ProcessInfo&) = default;
 };
 /// Parses `show info`. Returns nothing for any other text.

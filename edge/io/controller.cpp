@@ -241,6 +241,8 @@ asio::awaitable<void> Edge::Controller::poll_haproxy() {
   status_.version = info->version;
   status_.config_digest = info->description;
   status_.pid = info->pid;
+  status_.is_at_connection_limit =
+      info->max_connections > 0 && info->connections >= info->max_connections;
   if (new_process) {
     recovery_.record_new_process();
     next_settings_check_ = {};  // it may have loaded a list that is still being written

@@ -72,6 +72,7 @@ class Edge {
     std::string version;
     std::string config_digest;  // digest of the running process's main file
     std::uint64_t pid = 0;
+    bool is_at_connection_limit = false;  // the global `maxconn`
     std::string error;           // why HAProxy is unreachable, or why the last reload failed
     std::string disk_error;      // why the files are out of date
     std::string pending_reload;  // the reason for a pending reload, or empty
