@@ -50,6 +50,7 @@ Operation exchange(Stream& stream, Request request, HttpReply& reply) {
   buffer.reserve(kReadBufferBytes);
   http::response_parser<http::string_body> parser;
   parser.body_limit(kMaxReply);
+  parser.header_limit(kReadBufferBytes);  // the default is below HAProxy's limit
   while (!(request.read_body ? parser.is_done() : parser.is_header_done())) {
     const auto [error, size] = co_await http::async_read_some(stream, buffer, parser, kToken);
     if (error) co_return error;
