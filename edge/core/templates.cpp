@@ -346,6 +346,8 @@ class TemplateReader {
       return hosts.has_value();
     }
     if (name == "network_allowed") return test == "src" && last == "{network_allowed}";
+    // Under another name, the list may be meant as a denylist.
+    if (last == "{network_allowed}") out_.ignored.push_back("acl " + name);
     return name.find('{') == std::string::npos || (test == "path_beg" && last == "{path}") ||
            (test == "hdr(x-marathon-app-id)" && last == "{appId}") ||
            test == "http_auth(user_{backend})";
