@@ -362,7 +362,7 @@ std::vector<std::string> route_conflicts(const edge::Edge& edge) {
     if (route.is_intended || loser == edge.apps().ports().end()) continue;
     const std::string conflict =
         route.what + " goes to " + route.winner.app + " instead of " + route.loser.app;
-    if (route.role == Role::displaced) {
+    if (route.role == Role::displaced && !loser->second.is_out_of_service) {
       moved.push_back(conflict + " (the owner, which has no usable instance)");
     } else if (loser->second.rules.availability == edge::Availability::usable) {
       conflicts.push_back(

@@ -254,6 +254,7 @@ bool Apps::review(App& app, const ScheduledApp& scheduled, bool marathon_known,
 
 void Apps::review_empty_apps(const AppLookup& find, bool marathon_known,
                              std::chrono::sys_seconds now) {
+  has_initial_state_ = true;
   std::set<Key> changed;
   for (const Key& key : empty_apps_) {
     if (review(apps_.at(key), find(key.framework, key.id), marathon_known, now)) {
@@ -633,6 +634,9 @@ void Apps::publish(Merged now) {
 void Apps::put(const AppPort& port, ServedPort served) {
   const auto [at, fresh] = ports_.try_emplace(port);
   PortRules& rules = served.rules;
+  const bool was_out_of_service = fresh ? has_initial_state_ : at->second.is_out_of_service;
+  served.is_out_of_service = rules.availability != Availability::usable &&
+                             (was_out_of_service || served.omission == Omission::suspended);
   if (rules.sticky && !rules.hosts.empty()) {
     const StickyRoutes routes{rules.hosts, !rules.paths.empty(), rules.canary_percent.has_value()};
     if (std::exchange(sticky_ports_[port], routes) != routes) sticky_ports_changed_ = true;

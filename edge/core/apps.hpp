@@ -65,6 +65,9 @@ struct ServedPort {
   /// this node can connect to, or else the best class.
   std::set<Endpoint> serving;
   Omission omission = Omission::none;
+  /// The app is suspended, or has had no usable instance since it was created or resumed. False if
+  /// that happened before the daemon started.
+  bool is_out_of_service = false;
   friend bool operator==(const ServedPort&, const ServedPort&) = default;
 };
 
@@ -178,6 +181,7 @@ class Apps {
   CanaryAccess canary_access_;
   std::set<Key> empty_apps_;  // without tasks
   bool empty_apps_changed_ = false;
+  bool has_initial_state_ = false;  // review_empty_apps() has run, so further apps are new
   std::map<AppPort, StickyRoutes> sticky_ports_;
   bool sticky_ports_changed_ = false;
   std::map<AppPort, ServedPort> ports_;
