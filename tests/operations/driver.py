@@ -19,6 +19,7 @@ from testkit.netns import Namespace
 from testkit.waiting import NoResponse, poll, wait_until
 
 from .definitions import definition, health_file
+from .ingress import PROTECTED_APP, STREAM_APP, Ingress
 from .installation import Installation, node_address
 from .marathon import MASTER_ADDRESS, STANDBY_ADDRESS, Marathon, call
 from .model import EDGE_NODE, App, Placement, State
@@ -97,6 +98,7 @@ class Driver:
             if os.path.samefile(self.outside.path, "/proc/self/ns/net"):
                 raise RuntimeError("cannot find the network namespace of the cluster's switch")
             self.marathon = Marathon(self.outside, directory)
+            self.ingress = stack.enter_context(contextlib.closing(Ingress(self._cluster, self.outside, directory)))
             self._cleanup = stack.pop_all()
         return self
 
@@ -126,7 +128,7 @@ class Driver:
             if deployments is None or (deployments and not is_blocked):
                 return False
             tasks = [task for task in self._tasks() if task["app"] not in state.stopping_apps or task["state"] == "RUNNING"]
-            return ({task["app"] for task in tasks} <= {app.id for app in state.apps} and
+            return ({task["app"] for task in tasks} <= {STREAM_APP, PROTECTED_APP, *(app.id for app in state.apps)} and
                     all(has_expected_tasks(app, [task for task in tasks if task["app"] == app.id], state) for app in state.apps))
 
         self._wait(is_done, "Marathon runs the expected tasks")

@@ -43,6 +43,7 @@ def run_step(driver: Driver, clients: Clients, step: Step, working: frozenset[Pr
 
     violations = verdict.violations()
     violations += [Violation(Kind.CRASHED, node, None, how) for node, how in driver.crashed_daemons(step.state).items()]
+    violations += [Violation(Kind.INGRESS_DISTURBED, model.EDGE_NODE, None, what) for what in driver.ingress.take_failures()]
     problems = {node: driver.problems(node) for node in {violation.node for violation in violations}}
     return (Outcome(step, tuple(violations), verdict.settling_time(), problems),
             required - {violation.probe for violation in violations if violation.probe})

@@ -21,6 +21,7 @@ FIXED_SEQUENCES = {
     # The second operation of each pair moves the route to the app whose ID sorts first.
     "blue-green-in-both-orders": parse("blue-green:shop:slow blue-green:shop:slow roll-back:shop:cancel"),
     "rename-in-both-orders": parse("rename:shop:fast rename:shop:fast roll-back:shop:force"),
+    "ingress-edits": parse("reject-edit rewrite-list widen-allowlist renew-certificate"),
     # The sanitizer stages run this one. It starts and stops the threads of every feature.
     "overlay-and-ingress": parse("deploy:shop restart-master:failover rename:api:fast restart-muster:all reboot:2 scale:shop:3", overlay=True),
 }

@@ -53,7 +53,7 @@ def test_a_generated_sequence_can_be_replayed_from_its_text(seed):
 
 def test_thirty_seeds_cover_every_operation_in_both_layouts():
     covered = {(sequence.layout.observer_count, operation.name) for sequence in map(generate, range(1, 31)) for operation in sequence.operations}
-    assert covered == {(observers, name) for observers in (1, 3) for name in KINDS}
+    assert covered == {(observers, name) for observers in (1, 3) for kinds in PATTERN for name in kinds}
 
 
 def test_upgrades_are_left_out_without_a_baseline():

@@ -44,6 +44,7 @@ class Kind(enum.Enum):
     UNWANTED = "an unhealthy or replaced release responded after the settling time"
     INTERRUPTED = "requests failed during a step that should not disturb them"
     LOST = "a request failed during a step that must not lose any"
+    INGRESS_DISTURBED = "a change on the edge node had a wrong effect"
     CRASHED = "the daemon exited"
 
 
@@ -51,7 +52,7 @@ class Kind(enum.Enum):
 class Violation:
     kind: Kind
     node: int
-    probe: Probe | None  # None for a crash
+    probe: Probe | None  # None if no probe has revealed it
     detail: str
 
     @property
