@@ -3,7 +3,7 @@ muster_test(edge_core_test LABEL unit PARSERS
   SOURCES unit/edge/runtime_responses_test.cpp unit/edge/apps_test.cpp unit/edge/compare_test.cpp unit/edge/haproxy_test.cpp
     unit/edge/proxy_test.cpp unit/edge/permissions_test.cpp unit/edge/validation_test.cpp unit/edge/routes_property_test.cpp unit/edge/routes_test.cpp unit/edge/rules_test.cpp
     unit/edge/templates_test.cpp unit/edge/grouping_test.cpp unit/edge/recipes_test.cpp unit/edge/route_sharing_test.cpp
-    unit/edge/ownership_test.cpp unit/edge/port_versions_test.cpp unit/edge/recovery_test.cpp
+    unit/edge/ownership_test.cpp unit/edge/port_versions_test.cpp unit/edge/recovery_test.cpp unit/edge/ejections_test.cpp
   DEPENDS muster::edge::core muster::edge::certs OpenSSL::Crypto)
 
 muster_test(edge_io_test LABEL unit
@@ -25,7 +25,8 @@ muster_pytest("edge: unreachable instances, counters of reused backends, and tra
 muster_pytest("edge: muster-dev starts an ingress, where a route lasts until Marathon deletes the app" e2e/edge/dev_edge_test.py)
 muster_pytest("edge: hostile labels affect only their own app" e2e/edge/edge_hostile_labels_test.py)
 muster_pytest("edge: invalid, deleted and unwritable files do not interrupt the ingress" e2e/edge/edge_files_test.py)
-muster_pytest("edge: the operator's access rules apply, or their ports are closed" e2e/edge/edge_access_rules_test.py)
+muster_pytest("edge: the operator's access rules apply, or their ports are closed" e2e/edge/edge_access_rules_test.py TIMED)
+muster_pytest("edge: moved routes, rejected certificates and the connection limit are reported" e2e/edge/edge_warnings_test.py)
 muster_pytest("edge: the self-test sends requests, and the statistics suit zdd.py" e2e/edge/edge_self_test_test.py)
 muster_pytest("edge: the cause of a failed reload or start is found and excluded" e2e/edge/edge_recovery_test.py)
 muster_pytest("edge: 10,000 apps are served, on separate hosts and on one host" e2e/edge/edge_scale_test.py LABELS long TIMEOUT 600)

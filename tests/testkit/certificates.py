@@ -1,4 +1,4 @@
-"""Self-signed certificates for tests."""
+"""Certificates for tests."""
 
 import pathlib
 import tempfile
@@ -32,7 +32,7 @@ def self_signed(name: str, days: int = 90, key_type: Sequence[str] = P256, name_
 
 
 def valid_from(name: str, unix_time: float) -> KeyPair:
-    """Returns a self-signed certificate for 90 days. In OpenSSL 3.0, only the command `ca` can set the start date."""
+    """Returns a self-signed certificate for 90 days from that time. In OpenSSL 3.0, only the command `ca` can set the start date."""
     with tempfile.TemporaryDirectory() as directory:
         key, request, config, index = (pathlib.Path(directory, file) for file in ("key", "request", "config", "index"))
         index.touch()
@@ -41,6 +41,17 @@ def valid_from(name: str, unix_time: float) -> KeyPair:
         run("openssl", "req", "-newkey", *P256, "-nodes", "-subj", f"/CN={name}", "-keyout", key, "-out", request,
             "-addext", f"subjectAltName=DNS:{name}", check=True)
         done = run("openssl", "ca", "-config", config, "-name", "ca", "-policy", "policy", "-md", "sha256", "-rand_serial", "-batch",
-                   "-notext", "-selfsign", "-keyfile", key, "-in", request, "-days", 90,
+                   "-notext", "-selfsign", "-keyfile", key, "-in", request,
+                   "-enddate", time.strftime("%y%m%d%H%M%SZ", time.gmtime(unix_time + 90 * 86400)),
                    "-startdate", time.strftime("%y%m%d%H%M%SZ", time.gmtime(unix_time)), check=True)
+        return KeyPair(done.stdout, key.read_text())
+
+
+def issued(name: str, issuer: KeyPair | None, days: int = 90) -> KeyPair:
+    """Returns a certificate that can issue further ones. Without `issuer`, it is a root."""
+    with tempfile.TemporaryDirectory() as directory:
+        key, authority = pathlib.Path(directory, "key"), pathlib.Path(directory, "authority")
+        authority.write_text(issuer.pem if issuer else "")
+        done = run("openssl", "req", "-x509", "-newkey", *P256, "-nodes", "-days", days, "-subj", f"/CN={name}", "-keyout", key,
+                   "-addext", f"subjectAltName=DNS:{name}", *(("-CA", authority, "-CAkey", authority) if issuer else ()), check=True)
         return KeyPair(done.stdout, key.read_text())

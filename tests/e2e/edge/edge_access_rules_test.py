@@ -1,10 +1,12 @@
 """The operator's access rules apply, or their ports are closed. Each line in edge.d has its effect, or is reported."""
 
 import socket
+import time
 
 import pytest
 
-from testkit import line_mentions, wait_until
+from testkit import line_mentions, run, wait_until
+from testkit.checks import check_duration
 from testkit.ingress import app_task, edge_node, is_listening, request, wait_for_app
 
 CLIENT, OFFICE = "127.0.0.1\n", "198.51.100.7\n"
@@ -73,6 +75,46 @@ def test_first_version_with_a_typo_closes_only_its_own_ports(node):
     assert node.haproxy_state()["open_ports"] == [80, 9091]
     assert line_mentions(node.muster("edge"), "closed", "tcp.cfg")
     assert {one["app"]: one["status"]["state"] for one in node.state()["apps"]}["/db"] == "failed"
+
+
+def test_rejected_first_version_closes_its_ports_only_at_the_next_start(node):
+    node.start()
+    wait_for_app("web.test")
+    wait_until(node.is_settled, "HAProxy has the configuration")
+    pid = node.haproxy_state()["pid"]
+    (node.additions / "http.cfg").write_text("http-request denny unless { src 192.0.2.0/24 }\n")
+    wait_until(lambda: "http.cfg" in node.muster("status"), "the status names the file", interval=1)
+    assert (status(), health(), node.haproxy_state()["pid"]) == (200, 200, pid)
+
+    node.daemon.stop()
+    node.start_daemon()
+    node.add_task(app_task("new", 2, BALANCE="source"))  # needs a reload
+    wait_for_app("new.test")
+
+    node.restart_haproxy_without_daemon()
+    wait_until(lambda: request("any", port=SERVICE_PORT)[0] == 200, "the service ports open")
+    assert not is_listening(80)
+    node.start_daemon()
+    wait_until(lambda: is_listening(80) or (node.files / "edge.d-loaded/http.cfg").exists(), "the daemon reloads HAProxy")
+    assert not is_listening(80) and health() == 503
+
+
+@pytest.mark.timed
+def test_closed_ports_open_as_soon_as_a_server_name_resolves(node):
+    hosts, switch = node.directory / "hosts", node.directory / "nsswitch.conf"
+    hosts.touch()
+    switch.write_text("hosts: files\n")
+    for file in (hosts, switch):
+        run("mount", "--bind", file, f"/etc/{file.name}", check=True)
+    (node.additions / "http.cfg").write_text("http-request deny if { path /admin }\nbackend old\n  server old old.test:8000\n")
+    node.start()
+    wait_until((node.files / "edge.d-loaded/http.cfg").exists, "the daemon sees HAProxy run")
+    assert not is_listening(80)
+    hosts.write_text("127.0.0.1 old.test\n")
+    began = time.monotonic()
+    wait_until(lambda: status() == 200, "the ports open", timeout=30)
+    check_duration("the ports open", time.monotonic() - began, 5)
+    assert status("/admin") == 403
 
 
 def test_lines_take_effect_or_are_reported(node):

@@ -10,6 +10,8 @@ from testkit.skips import require_programs
 
 require_programs("nft")
 
+HAPROXY_SOURCE = "10.77.0.101"
+
 
 @pytest.fixture(scope="module")
 def node():
@@ -17,6 +19,7 @@ def node():
         node.stream([app_task("web", 0), app_task("web", 1), app_task("site", 2), app_task("api", 3, VHOST="site.test", PATH="/api"),
                      app_task("any", 4, VHOST="*", PATH="/any"),
                      app_task("legacy", 5) | {"labels": {"labels": [{"key": "traefik.frontend.rule", "value": "Host:legacy.test"}]}}])
+        (node.additions / "defaults.cfg").write_text(f"source {HAPROXY_SOURCE}\n")
         node.start()
         wait_for_app("web.test")
         wait_until(node.is_settled, "HAProxy has the configuration")
@@ -42,6 +45,21 @@ def test_an_unreachable_instance_is_dropped_until_it_is_reachable(node):
     run("nft", "delete table ip fault", check=True)
     wait_until(lambda: request("web.test") == (200, "1"), "the instance serves again")
     assert node.haproxy_state()["pid"] == pid
+
+
+def test_an_instance_returns_although_only_haproxy_can_reach_it(node):
+    def block(table, sources):
+        run("nft", f"table ip {table} {{ chain input {{ type filter hook input priority 0; "
+                   f"ip saddr {sources} ip daddr 10.77.0.2 tcp dport 31000 reject with tcp reset; }}; }}", check=True)
+
+    block("probes", f"!= {HAPROXY_SOURCE}")
+    block("fault", HAPROXY_SOURCE)
+    wait_until(lambda: request("web.test") and app_state(node, "/web")["usable"] == 1, "the instance is ejected")
+    run("nft", "delete table ip fault", check=True)
+    try:
+        wait_until(lambda: request("web.test") == (200, "1"), "the instance serves again", interval=0.5)
+    finally:
+        run("nft", "delete table ip probes", check=True)
 
 
 def test_a_new_app_does_not_inherit_the_counters_of_its_backend(node):

@@ -27,11 +27,11 @@ NEW = version_task("green", 2, "2026-02-01T00:00:00")
 
 @pytest.fixture(scope="module")
 def node():
-    """The operator's rules reject the self-test's address, and log every request."""
+    """The operator's rules reject the self-test's address, delete its header, and log every request."""
     with EdgeNode() as node:
         node.stream(OLD)
         rules = "tcp-request connection reject unless { src 127.0.0.1 }\n"
-        (node.additions / "http.cfg").write_text(rules + "http-request deny unless { src 127.0.0.1 }\n")
+        (node.additions / "http.cfg").write_text(rules + "http-request deny unless { src 127.0.0.1 }\nhttp-after-response del-header x- -m beg\n")
         (node.additions / "tcp.cfg").write_text(rules)
         (node.additions / "defaults.cfg").write_text("log stdout format raw local0\n")
         node.install_certificates()

@@ -34,6 +34,15 @@ void check_templates(const std::vector<Row>& rows) {
   }
 }
 
+TEST_CASE("edge templates: an allowlist under another name is reported") {
+  const auto ignored = [](const std::string& name) {
+    return read_template("acl " + name + " src {network_allowed}", TemplateScope::backend, {})
+        .ignored;
+  };
+  CHECK(ignored("network_allowed").empty());
+  CHECK(ignored("network_blocked").size() == 1);
+}
+
 TEST_CASE("edge templates: known directives are translated") {
   const std::vector<Row> rows{
       // marathon-lb's defaults.

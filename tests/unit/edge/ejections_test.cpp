@@ -1,0 +1,85 @@
+#include "edge/core/ejections.hpp"
+
+#include <chrono>
+
+#include <doctest/doctest.h>
+
+#include "edge/core/traffic_counters.hpp"
+#include "tests/unit/edge/cluster_samples.hpp"
+
+namespace muster::edge {
+namespace {
+
+using namespace edge::testing;
+
+/// Task 1 belongs to /web, and task 2 to `other_app`, which has the same route.
+struct EjectionRig {
+  explicit EjectionRig(const std::string& other_app) {
+    const Labels labels{{"HAPROXY_GROUP", "external"}, {"HAPROXY_0_VHOST", "a.org"}};
+    Cluster cluster;
+    cluster.put(task_of("/web", 1, labels));
+    cluster.put(task_of(other_app, 2, labels));
+    apps.apply(cluster.take());
+  }
+
+  /// Lets HAProxy fail once, and returns the seconds until task 1 serves again, up to `limit`.
+  int seconds_ejected(ProbeResult probes, int limit = 1'000) {
+    std::set<Endpoint> suspects{at(1, 31000)};
+    for (int seconds = 0; seconds < limit; ++seconds, now += std::chrono::seconds{1}) {
+      ejections.review(std::exchange(suspects, {}), apps, now);
+      for (const Endpoint& instance : ejections.take_due(now))
+        ejections.record(instance, probes, now);
+      apps.set_connect_failures(ejections.failures());
+      if (ejections.failures().empty()) return seconds;
+    }
+    return limit;
+  }
+
+  Apps apps{{{"external"}}};
+  Ejections ejections;
+  TimePoint now{};
+};
+
+TEST_CASE("edge ejections: each one ends, and lasts longer if the instance fails again") {
+  for (const auto probes :
+       {ProbeResult::refused, ProbeResult::unreachable, ProbeResult::timed_out}) {
+    EjectionRig rig{"/web"};
+    for (const int seconds : {20, 40, 80, 160, 300, 300})
+      CHECK(rig.seconds_ejected(probes) == seconds);
+    CHECK(rig.seconds_ejected(probes, 200) == 200);
+    CHECK(rig.seconds_ejected(ProbeResult::accepted) == 0);
+    CHECK(rig.seconds_ejected(probes) == 20);
+  }
+}
+
+TEST_CASE("edge ejections: a route does not return to an instance that still fails its probes") {
+  EjectionRig rig{"/web-standby"};
+  CHECK(rig.seconds_ejected(ProbeResult::refused) == 1'000);
+  CHECK(rig.apps.routes().find("a.org", "/")->to.app == "/web-standby");
+  CHECK(rig.seconds_ejected(ProbeResult::accepted) == 0);
+  CHECK(rig.seconds_ejected(ProbeResult::timed_out) == 600);
+}
+
+TEST_CASE("edge counters: a request counts once while two processes respond") {
+  TrafficCounters counters;
+  counters.set_owners({{"http_1", {"/web", 0}}});
+  StatsRow row;
+  row.backend = "http_1";
+  for (const auto& [pid, total] : {std::pair{1U, 100U}, {2U, 150U}, {1U, 101U}, {2U, 152U}}) {
+    row.total = total;
+    counters.add_backends(pid, {row});
+  }
+  CHECK(counters.totals().at({"/web", 0}).sessions == 253);
+}
+
+TEST_CASE("edge counters: an old failure does not make a server a suspect again") {
+  TrafficCounters counters;
+  StatsRow row;
+  row.address = at(1, 31000);
+  row.retries = 1;
+  CHECK(counters.add_servers({row}).size() == 1);
+  CHECK(counters.add_servers({row}).empty());
+}
+
+}  // namespace
+}  // namespace muster::edge
