@@ -114,7 +114,8 @@ class Ingress:
         poll(self._is_settled, TIMEOUT)
         pid, end = self._state()["haproxy"]["pid"], time.monotonic() + REACTION_TIME
         yield
-        time.sleep(max(0, end - time.monotonic()))
+        time.sleep(max(1, end - time.monotonic()))
+        poll(self._is_settled, 2)  # a pending reload is either blocked, or takes place now
         if self._state()["haproxy"]["pid"] != pid:
             self._failures.append("HAProxy was reloaded")
         if not self._serves(STREAM_PORT):

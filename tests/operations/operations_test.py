@@ -14,7 +14,7 @@ from operations.execution import Outcome
 from operations.expected_failures import EXPECTED_FAILURES, ExpectedFailure, absent_failures, find_expected, is_step
 from operations.fixed_sequences import FIXED_SEQUENCES
 from operations.model import Expectation, Path, Probe, Responder
-from operations.sequences import KINDS, PATTERN, generate, parse
+from operations.sequences import PATTERN, generate, parse
 from operations.shrinking import shrink
 from operations.trial import Settings, Trial
 from operations.verdict import Kind, Result, Verdict, Violation

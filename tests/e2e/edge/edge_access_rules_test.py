@@ -8,6 +8,7 @@ import pytest
 from testkit import line_mentions, run, wait_until
 from testkit.checks import check_duration
 from testkit.ingress import app_task, edge_node, is_listening, request, wait_for_app
+from testkit.waiting import poll
 
 CLIENT, OFFICE = "127.0.0.1\n", "198.51.100.7\n"
 HEALTH_PORT, SERVICE_PORT = 9090, 10005
@@ -109,7 +110,7 @@ def test_closed_ports_open_as_soon_as_a_server_name_resolves(node):
     (node.additions / "http.cfg").write_text("http-request deny if { path /admin }\nbackend old\n  server old old.test:8000\n")
     node.start()
     wait_until((node.files / "edge.d-loaded/http.cfg").exists, "the daemon sees HAProxy run")
-    assert not is_listening(80)
+    assert not poll(lambda: is_listening(80), 7)  # outlasts the check of the files that follows a start
     hosts.write_text("127.0.0.1 old.test\n")
     began = time.monotonic()
     wait_until(lambda: status() == 200, "the ports open", timeout=30)

@@ -31,7 +31,7 @@ def node():
     with EdgeNode() as node:
         node.stream(OLD)
         rules = "tcp-request connection reject unless { src 127.0.0.1 }\n"
-        (node.additions / "http.cfg").write_text(rules + "http-request deny unless { src 127.0.0.1 }\nhttp-after-response del-header x- -m beg\n")
+        (node.additions / "http.cfg").write_text(rules + "http-request deny unless { src 127.0.0.1 }\nhttp-after-response del-header x- -m beg if { ssl_fc }\n")
         (node.additions / "tcp.cfg").write_text(rules)
         (node.additions / "defaults.cfg").write_text("log stdout format raw local0\n")
         node.install_certificates()
