@@ -442,6 +442,7 @@ void Edge::Controller::apply_settings(bool tls, FileVersions versions,
   additions_.current = std::move(versions.current);
   additions_.unreadable = std::move(versions.unreadable);
   additions_.haproxy_running = versions.haproxy_running;
+  if (!versions.haproxy_running) additions_.is_loaded_unknown = false;  // it will load known files
   const std::string references_before =
       references_comment(additions_.active, additions_.references);
   additions_.references = std::move(versions.references);
