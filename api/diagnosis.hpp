@@ -70,7 +70,7 @@ BOOST_DESCRIBE_STRUCT(Impairment, (), (app, vip, reason, count))
 /// Failures of an app that one node has seen. The counts start with the first of them.
 struct AppFact {
   std::string app;
-  std::string kind;  // "task_failures", "marathon", "refused", "backends" or "route"
+  std::string kind;  // the name of a daemon::FactKind
   std::string node = {};
   std::string caller = {};  // an app ID or an address; empty for the node's own processes
   std::string target = {};  // a VIP or a route
@@ -79,10 +79,12 @@ struct AppFact {
   std::uint64_t total = 0;
   std::int64_t since_seconds = 0;
   std::int64_t last_seconds = 0;
+  std::string reason = {};
+  bool partial = false;  // some clients still succeed
 };
 BOOST_DESCRIBE_STRUCT(AppFact, (),
                       (app, kind, node, caller, target, detail, failed, total, since_seconds,
-                       last_seconds))
+                       last_seconds, reason, partial))
 
 /// The health record of an app.
 struct AppHealth {

@@ -1,0 +1,59 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "api/diagnosis.hpp"
+#include "base/time.hpp"
+#include "daemon/diagnosis/reasons.hpp"
+
+namespace muster::daemon {
+
+/// Nodes exchange these values, so never renumber them.
+enum class FactKind : std::uint8_t {
+  task_failures = 0,  // tasks have crashed, or were killed for failed health checks
+  marathon = 1,       // Marathon explains why tasks are missing
+  refused = 2,        // a VIP without backends has refused connections
+  backends = 3,       // all backends of a VIP fail the node's connections
+  route = 4,          // requests through the ingress have failed
+  unserved = 5,       // the node does not serve a route, a label or a container of the app
+  not_queued = 6,     // a deployment has not reached the app, so Marathon launches no task yet
+};
+inline constexpr FactKind kLastFactKind = FactKind::not_queued;
+
+/// Returns true for the kinds that describe a current condition instead of counting failures. Their
+/// `last` is only the time of the latest sample, and no verdict depends on it.
+constexpr bool is_condition(FactKind kind) noexcept {
+  return kind != FactKind::task_failures && kind != FactKind::refused && kind != FactKind::route;
+}
+
+/// One node's observation of an app, which the cluster state does not show.
+struct AppFact {
+  std::string app;
+  FactKind kind = FactKind::task_failures;
+  std::string node = {};
+  std::string caller = {};  // an app ID or an address; empty for the node's own processes
+  std::string target = {};  // a VIP, a route, a label or a task
+  std::string detail = {};  // only for display
+  std::uint64_t failed = 0;
+  std::uint64_t total = 0;
+  Reason reason = Reason::ok;  // of `backends` and `unserved`
+  bool is_partial = false;     // of `route` and `unserved`: some clients still succeed
+  TimePoint first = {};
+  TimePoint last = {};
+
+  friend bool operator==(const AppFact&, const AppFact&) = default;
+};
+using AppFactList = std::vector<AppFact>;
+
+inline bool have_nearly_all_failed(const AppFact& fact) noexcept {
+  return fact.failed * 10 >= fact.total * 9;
+}
+
+api::AppFact to_api(const AppFact& fact, TimePoint now);
+/// Accepts the facts of all versions. Returns nothing for an unknown kind.
+std::optional<AppFact> from_api(const api::AppFact& fact, TimePoint now);
+
+}  // namespace muster::daemon
