@@ -2,13 +2,12 @@
 
 #include <string_view>
 
+#include "base/gossip_tags.hpp"
 #include "base/member.hpp"
 
 // Each node advertises the features of its release, so that clusters can mix releases.
 namespace muster::daemon {
 
-/// The gossip tag that lists a node's capabilities, separated by spaces.
-inline constexpr std::string_view kCapabilitiesTag = "can";
 inline constexpr std::string_view kCapabilities =
     "marathon questions networks edge exclusions policy direct";
 

@@ -38,6 +38,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/gossip_tags.hpp"
 #include "base/id.hpp"
 #include "base/member.hpp"
 #include "base/time.hpp"
@@ -48,11 +49,6 @@ namespace muster::cluster {
 /// standby keeps a stream open, so as to know that it could.
 enum class Role : std::uint8_t { follower, standby, publisher };
 std::string_view to_string(Role) noexcept;
-
-/// Keys of Member::metadata by which nodes tell each other what an election needs.
-inline constexpr std::string_view kRoleKey = "role";          // to_string(Role)
-inline constexpr std::string_view kObserverKey = "observer";  // "auto", "yes" or "no"
-inline constexpr std::string_view kReachKey = "reach";  // has a master: "yes", "no", "pending"
 
 /// Returns true if the member is alive, publishes, and has a master.
 bool is_working_publisher(const Member& member);

@@ -9,17 +9,13 @@
 #include <vector>
 
 #include "base/endpoint.hpp"
+#include "base/gossip_tags.hpp"
 #include "base/id.hpp"
 #include "base/member.hpp"
 #include "base/task.hpp"
 #include "base/time.hpp"
 
 namespace muster::cluster {
-
-/// Of Member::metadata: differs with each start of the host's kernel. Members may lack it.
-inline constexpr std::string_view kBootKey = "boot";
-/// The same: the id of the Mesos agent on that host, where the node has found it.
-inline constexpr std::string_view kAgentKey = "mesos_agent";
 
 /// Hosts whose tasks take no new connections: by the Mesos agent on them, or by an address of it.
 struct DownHosts {

@@ -9,16 +9,11 @@
 #include <vector>
 
 #include "base/container_network.hpp"
+#include "base/gossip_tags.hpp"
 #include "base/member.hpp"
 
 namespace muster::cluster {
 
-/// Keys of Member::metadata: `10.0.0.5 1500 64000`, and `dcos:1f2e3d4c:1:37` for each network.
-inline constexpr std::string_view kNetworkKey = "network";
-inline constexpr std::string_view kNetworksKey = "networks";
-/// Lists the networks in which the node still has containers outside the configured range. The key
-/// is absent if there are none.
-inline constexpr std::string_view kDrainingKey = "networks_draining";
 /// Per node, because the size of a member's metadata is limited.
 inline constexpr std::size_t kMaxNetworks = 4;
 inline constexpr std::size_t kMaxNetworkName = 13;

@@ -8,15 +8,12 @@
 #include <string>
 #include <string_view>
 
+#include "base/gossip_tags.hpp"
 #include "base/member.hpp"
 #include "base/mesos_leader.hpp"
 
 namespace muster::cluster {
 
-/// The key of Member::metadata that holds to_string(Provenance). Releases before 0.5.0 lack it.
-inline constexpr std::string_view kReplicaKey = "replica";
-/// The corresponding key of release 0.4.0. Only its flag for provisional state is still used.
-inline constexpr std::string_view kLegacyProvenanceKey = "provenance";
 /// The value that makes 0.4.0 ignore a node's records. It names no masters and no cluster.
 inline constexpr std::string_view kLegacyProvisional = "00000000 ? -P ";
 

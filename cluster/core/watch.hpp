@@ -5,15 +5,12 @@
 #include <string_view>
 #include <utility>
 
+#include "base/gossip_tags.hpp"
 #include "base/id.hpp"
 #include "base/member.hpp"
 #include "base/time.hpp"
 
 namespace muster::cluster {
-
-/// A key of Member::metadata on nodes that are configured to query Marathon. The value is "no" if
-/// no Marathon responds to the node, and "yes" otherwise.
-inline constexpr std::string_view kMarathonKey = "marathon";
 
 /// Elects the watcher, the node that queries Marathon for the whole cluster. The candidates are the
 /// nodes that advertise "yes", or else those that advertise "no". The publisher is preferred, then

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "api/status.hpp"
+#include "base/gossip_tags.hpp"
 #include "base/io/either.hpp"
 #include "base/io/task_group.hpp"
 #include "base/policy_labels.hpp"
@@ -40,8 +41,6 @@ constexpr Duration kFirstUpdateSettleTime{1'000};  // lets the first update be a
 constexpr Duration kConflictSearchTime{30'000};
 constexpr Duration kHealthPortRetry{5'000};
 
-/// The gossip tag that is "yes" while the node's ingress serves.
-constexpr std::string_view kEdgeTag = "edge";
 /// The capability of publishing HAPROXY_ labels.
 constexpr std::string_view kLabelCapability = "edge";
 

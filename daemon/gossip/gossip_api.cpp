@@ -11,7 +11,7 @@ api::Nodes describe_nodes(const std::vector<Member>& members, const NodeId& self
   for (const Member& member : members) {
     // A node that is down has no role, whatever it advertised last.
     const bool alive = member.status == MemberStatus::alive;
-    const std::string role{alive ? member.tag(cluster::kRoleKey).value_or("") : ""};
+    const std::string role{alive ? member.tag(kRoleKey).value_or("") : ""};
     nodes.push_back({.id = member.id.str(),
                      .status = std::string{to_string(member.status)},
                      .endpoints = to_strings(member.endpoints),
@@ -22,9 +22,9 @@ api::Nodes describe_nodes(const std::vector<Member>& members, const NodeId& self
                      .observer = role == "publisher" || role == "standby",
                      .publisher = role == "publisher",
                      .role = role,
-                     .edge = alive && member.tag("edge"),
-                     .version = std::string{member.tag("version").value_or("")},
-                     .source = std::string{member.tag("source").value_or("")},
+                     .edge = alive && member.tag(kEdgeTag),
+                     .version = std::string{member.tag(kVersionTag).value_or("")},
+                     .source = std::string{member.tag(kSourceTag).value_or("")},
                      .epoch = member.epoch});
     if (!member.agent_endpoint) continue;
     const auto hostname = hostnames.find(member.agent_endpoint->address);

@@ -8,6 +8,7 @@
 
 #include <boost/asio/post.hpp>
 
+#include "base/assert.hpp"
 #include "base/hash.hpp"
 #include "base/io/local_addresses.hpp"
 #include "base/io/periodic.hpp"
@@ -49,9 +50,6 @@ std::string describe_member_change(const Member& member, bool is_new) {
   }
   return ": its host is down";
 }
-
-static_assert(gossip::kExtraTags[0] == cluster::kLegacyProvenanceKey &&
-              gossip::kExtraTags[1] == cluster::kReplicaKey);
 
 /// Returns `resolved` and the IP addresses in `gossip.join`.
 std::vector<Endpoint> seed_endpoints(const Config& config, std::vector<Endpoint> resolved = {}) {
@@ -123,9 +121,9 @@ void GossipModule::set_observer(mesos::Observer& observer) {
 void GossipModule::join_election() {
   const Config& config = runtime_.config;
   Tags tags = publishers_->endorsement();
-  tags.emplace("version", kVersion);
+  tags.emplace(kVersionTag, kVersion);
   tags.emplace(kCapabilitiesTag, kCapabilities);
-  if (const std::string boot = boot_id(); !boot.empty()) tags.emplace(cluster::kBootKey, boot);
+  if (const std::string boot = boot_id(); !boot.empty()) tags.emplace(kBootKey, boot);
   const bool is_candidate = config.mesos.has_masters() && signing_error().empty();
   const bool alone = !config.mesos.has_masters() && config.gossip.join.empty() &&
                      load_members(config.state.directory).empty();
@@ -254,6 +252,7 @@ void GossipModule::set_tag(std::string_view key, std::string_view value) {
 void GossipModule::set_tags(const Tags& tags) {
   const Tags before = tags_;
   for (const auto& [key, value] : tags) {
+    MUSTER_ASSERT(key == kAppFactsTag || std::ranges::count(kRegularTags, key) == 1);
     if (value.empty()) {
       tags_.erase(key);
     } else {
@@ -273,7 +272,7 @@ void GossipModule::advertise_agent_id() {
   const auto& view = state_.view();
   for (const auto& [id, agent] : view.agents()) {
     if (view.unseen().contains(id) || std::ranges::none_of(agent->addresses, is_local)) continue;
-    if (id.str().size() <= gossip::kMaxMetadataText) set_tag(cluster::kAgentKey, id.str());
+    if (id.str().size() <= gossip::kMaxMetadataText) set_tag(kAgentKey, id.str());
     return;
   }
 }
@@ -282,7 +281,7 @@ std::vector<gossip::Key> GossipModule::read_keys() {
   auto keys = read_key_file(runtime_.config.gossip.key_file, "gossip.key_file", gossip::kMaxKeys);
   key_ids_.clear();
   for (const gossip::Key& key : keys) key_ids_.push_back(gossip::key_id(key));
-  if (node_ == nullptr) set_tag(gossip::kKeysTag, join(key_ids_, ","));
+  if (node_ == nullptr) set_tag(kKeysTag, join(key_ids_, ","));
   return keys;
 }
 
@@ -291,8 +290,8 @@ void GossipModule::require_shared_key() const {
   if (!has_peers()) return;
   const std::filesystem::path& file = runtime_.config.gossip.key_file;
   for (const gossip::Key& key : read_key_file(file, "gossip.key_file", gossip::kMaxKeys)) {
-    for (const Member& member : members_with_tag(gossip::kKeysTag)) {
-      const bool uses_key = member.tag(gossip::kKeysTag)->starts_with(gossip::key_id(key));
+    for (const Member& member : members_with_tag(kKeysTag)) {
+      const bool uses_key = member.tag(kKeysTag)->starts_with(gossip::key_id(key));
       if (uses_key && member.id != self()) return;
     }
   }
@@ -308,7 +307,7 @@ std::string GossipModule::reload_keys(bool force) {
     if (!node_->set_keys(read_keys())) return "the gossip keys could not be applied";
     spdlog::info("gossip: loaded {} keys; encrypting with key {}", key_ids_.size(),
                  key_ids_.front());
-    set_tag(gossip::kKeysTag, join(key_ids_, ","));
+    set_tag(kKeysTag, join(key_ids_, ","));
     return {};
   } catch (const std::runtime_error& error) {  // ConfigError or Unavailable
     spdlog::error("{}; keeping the current gossip keys", error.what());
@@ -440,12 +439,12 @@ void GossipModule::update_status(const std::vector<Member>& members) {
   for (const Member& member : members) {
     if (member.status != MemberStatus::alive) continue;
     ++status.alive;
-    const bool publishes = member.tag(cluster::kRoleKey) == to_string(cluster::Role::publisher);
+    const bool publishes = member.tag(kRoleKey) == to_string(cluster::Role::publisher);
     if (!publishes || member.id == self() || participant_->ignores(member)) continue;
     status.publisher = member.id;
     status.publisher_address = member.address();
-    status.publisher_has_master = member.tag(cluster::kReachKey) == "yes";
-    status.publisher_has_no_master = member.tag(cluster::kReachKey) == "no";
+    status.publisher_has_master = member.tag(kReachKey) == "yes";
+    status.publisher_has_no_master = member.tag(kReachKey) == "no";
   }
   if (status.role == cluster::Role::publisher) status.publisher = self();
   if (!status.publisher_has_master) publisher_live_since_.reset();
@@ -456,7 +455,7 @@ void GossipModule::update_status(const std::vector<Member>& members) {
 /// Returns the address of a publisher that this node would follow if it trusted the node's key.
 std::string GossipModule::untrusted_publisher() const {
   if (!status_.publisher_address.empty()) return {};
-  for (const Member& member : members_with_tag(cluster::kRoleKey)) {
+  for (const Member& member : members_with_tag(kRoleKey)) {
     // While signing is being enabled, a signing node replaces a publisher that does not sign.
     const bool is_replaced = !is_follower() && !member.tag(kSignerKey);
     if (cluster::is_working_publisher(member) && member.id != self() && !may_write(member) &&
@@ -476,7 +475,7 @@ void GossipModule::on_members(const std::vector<Member>& changed) {
   }
   // An election visits all members, so it is skipped if only live followers have changed.
   const bool affects_roles = std::ranges::any_of(changed, [](const Member& member) {
-    const auto role = member.tag(cluster::kRoleKey);
+    const auto role = member.tag(kRoleKey);
     return member.status != MemberStatus::alive ||
            (role && role != to_string(cluster::Role::follower));
   });

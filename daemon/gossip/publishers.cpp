@@ -89,8 +89,8 @@ std::vector<Member> Publishers::vetted(std::vector<Member> members) const {
   if (notary_ == nullptr) return members;
   for (Member& member : members) {
     if (member.id == self_ || !signer(member).empty()) continue;
-    member.metadata[std::string{cluster::kObserverKey}] = "no";
-    member.metadata.erase(std::string{cluster::kRoleKey});
+    member.metadata[std::string{kObserverKey}] = "no";
+    member.metadata.erase(std::string{kRoleKey});
   }
   return members;
 }

@@ -9,15 +9,13 @@
 #include <utility>
 #include <vector>
 
+#include "base/gossip_tags.hpp"
 #include "base/id.hpp"
 #include "base/member.hpp"
 #include "daemon/config.hpp"
 #include "gossip/io/sign.hpp"
 
 namespace muster::daemon {
-
-/// Of Member::metadata: that a listed key endorses this node as a publisher.
-inline constexpr std::string_view kSignerKey = "signer";
 
 /// The keys in a file, one a line, `#` before what is said about them; none where no file is named.
 /// Throws ConfigError, which names `option`, for more than `most`, for what is no key, for a file

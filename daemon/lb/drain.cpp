@@ -91,16 +91,16 @@ std::vector<std::string> nodes_with_other_state(std::span<const Member> members,
   std::vector<std::string> addresses;
   const auto own = std::ranges::find(members, self, &Member::id);
   if (own == members.end()) return addresses;
-  const std::string_view replica = own->tag(cluster::kReplicaKey).value_or("");
-  const bool is_flagged = own->tag(cluster::kLegacyProvenanceKey) == cluster::kLegacyProvisional;
+  const std::string_view replica = own->tag(kReplicaKey).value_or("");
+  const bool is_flagged = own->tag(kLegacyProvenanceKey) == cluster::kLegacyProvisional;
   for (const Member& member : members) {
     if (member.status != MemberStatus::alive || !has_capability(member, kExclusionsCapability)) {
       continue;
     }
     // Release 0.4.0 has no replica tag, and rejects only a sender with the flag.
-    const auto peer = member.tag(cluster::kReplicaKey);
+    const auto peer = member.tag(kReplicaKey);
     const bool accepts = peer ? cluster::accepts_records(*peer, replica, "")
-                              : !is_flagged || !member.tag(cluster::kLegacyProvenanceKey);
+                              : !is_flagged || !member.tag(kLegacyProvenanceKey);
     if (!accepts) addresses.push_back(member.address());
   }
   return addresses;

@@ -187,7 +187,7 @@ void MarathonModule::set_identity(const NodeId& self, std::uint32_t epoch, bool 
   if (client_ == nullptr) return;
   if (may_write) {
     election_ = std::make_unique<cluster::Watch>(self, Clock::now());
-    gossip_.set_tag(cluster::kMarathonKey, election_->tag_value());
+    gossip_.set_tag(kMarathonKey, election_->tag_value());
   } else {
     spdlog::warn(
         "marathon: this node will not connect to Marathon: gossip.publishers is set, and this node "
@@ -231,7 +231,7 @@ void MarathonModule::update(std::span<const Member> members) {
         members, {gossip_.status().publisher, watcher, client_->status().reachable}, now));
     if (checks_.take_wants_snapshot(now)) client_->set_active(false);
     client_->set_active(checks_.is_watching());
-    gossip_.set_tag(cluster::kMarathonKey, election_->tag_value());
+    gossip_.set_tag(kMarathonKey, election_->tag_value());
   }
 }
 
@@ -240,7 +240,7 @@ void MarathonModule::update(std::span<const Member> members) {
 void MarathonModule::update_status(std::span<const Member> members) {
   MarathonStatus status{.configured = election_ != nullptr};
   for (const Member& member : members) {
-    if (member.id != gossip_.self() && member.tag(cluster::kMarathonKey)) status.configured = true;
+    if (member.id != gossip_.self() && member.tag(kMarathonKey)) status.configured = true;
     if (member.status == MemberStatus::alive && !member.tag(kCapabilitiesTag)) {
       status.outdated_nodes.push_back(member.address());
     }

@@ -8,6 +8,7 @@
 
 #include <boost/asio/post.hpp>
 
+#include "base/gossip_tags.hpp"
 #include "base/io/periodic.hpp"
 #include "base/io/task_group.hpp"
 #include "daemon/cluster_state.hpp"
@@ -22,11 +23,6 @@ namespace {
 
 constexpr Duration kSilenceCheckInterval{5'000};
 constexpr Duration kAgentSilence{30'000};  // longer than a restart of the Mesos agent
-
-/// The gossip tag that says who reports the node's tasks: "agent" or "master".
-constexpr std::string_view kSourceTag = "source";
-/// The gossip tag that is "yes" while the node's local Mesos agent does not respond.
-constexpr std::string_view kAgentSilentTag = "agent_silent";
 
 /// Lets a daemon that starts during a ZooKeeper outage find the leader.
 void persist_masters(Runtime& runtime, const mesos::ZkUrl& zookeeper, mesos::Observer& observer) {

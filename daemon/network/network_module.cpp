@@ -237,7 +237,7 @@ bool NetworkModule::lost(const cluster::ShardId& shard) {
 /// A new node is waiting for its subnet, and all other nodes for the route to it.
 bool NetworkModule::members_changed(std::span<const Member> changed) {
   return std::ranges::any_of(
-      changed, [](const Member& member) { return member.tag(cluster::kNetworkKey).has_value(); });
+      changed, [](const Member& member) { return member.tag(kNetworkKey).has_value(); });
 }
 
 /// Uses the advertised members, whose changes can be detected by pointer.
@@ -245,7 +245,7 @@ void NetworkModule::refresh() {
   reconcile(gossip_.advertised_members());
   gossip_.write(state_.subnets.take_own());
   GossipModule::Tags tags = tags_;
-  for (const auto key : {cluster::kNetworkKey, cluster::kNetworksKey, cluster::kDrainingKey}) {
+  for (const auto key : {kNetworkKey, kNetworksKey, kDrainingKey}) {
     tags.emplace(key, "");  // removes the tags that are no longer set
   }
   gossip_.set_tags(tags);

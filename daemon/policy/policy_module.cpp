@@ -169,7 +169,7 @@ void PolicyModule::add_node_addresses(network::PolicyEnforcer::Settings& setting
     }
     if (member.id == gossip_.self()) settings.own.insert(addresses.begin(), addresses.end());
     // Older releases have only the tag, which is absent while the edge starts or drains.
-    if (has_capability(member, kIngressCapability) || member.tag("edge")) {
+    if (has_capability(member, kIngressCapability) || member.tag(kEdgeTag)) {
       settings.edges.insert(addresses.begin(), addresses.end());
     }
   }
@@ -341,7 +341,7 @@ std::vector<std::string> PolicyModule::cluster_problems() const {
                       " runs an older release that omits groups, so containers on other nodes are "
                       "denied; upgrade it");
     }
-    if (!member.tag(cluster::kNetworkKey) || has_capability(member, kFilteringCapability)) continue;
+    if (!member.tag(kNetworkKey) || has_capability(member, kFilteringCapability)) continue;
     (supports_policy ? disabled : outdated).push_back(member.address());
   }
   if (!outdated.empty()) {
@@ -362,7 +362,7 @@ std::vector<std::string> PolicyModule::settings_problems() const {
   std::map<std::string, std::vector<std::string>> nodes;  // by problem
   const gossip::MemberList members = gossip_.advertised_members();
   for (const Member& member : *members) {
-    if (member.status != MemberStatus::alive || !member.tag(cluster::kNetworkKey) ||
+    if (member.status != MemberStatus::alive || !member.tag(kNetworkKey) ||
         !has_capability(member, kFilteringCapability) || member.id == gossip_.self()) {
       continue;
     }

@@ -6,13 +6,10 @@
 #include <string_view>
 #include <vector>
 
+#include "base/gossip_tags.hpp"
 #include "base/member.hpp"
 
 namespace muster::gossip {
-
-/// The gossip tag that lists the IDs of a node's keys, separated by commas. The first is the
-/// primary key, which encrypts.
-inline constexpr std::string_view kKeysTag = "keys";
 
 struct KeyUse {
   std::string id;

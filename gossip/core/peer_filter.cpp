@@ -1,6 +1,7 @@
 #include "gossip/core/peer_filter.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <utility>
 
@@ -35,6 +36,9 @@ void set_tags(Profile& profile, const std::map<std::string, std::string>& tags) 
   }
   const bool has_extra = profile.metadata.size() < tags.size();
   profile.extra = has_extra ? std::move(extra).release() : std::vector<std::byte>{};
+  if (profile.metadata.size() > kMaxMetadata) {
+    std::erase_if(profile.metadata, [](const auto& tag) { return tag.first == kAppFactsTag; });
+  }
 }
 
 std::map<std::string, std::string> tags_of(const Profile& profile) {

@@ -1,20 +1,19 @@
 #pragma once
 
-#include <array>
 #include <functional>
 #include <map>
 #include <string>
 #include <string_view>
 
+#include "base/gossip_tags.hpp"
 #include "gossip/core/message.hpp"
 
 namespace muster::gossip {
 
-/// The metadata keys that travel in Profile::extra, in this order, because the other tags can
-/// already reach kMaxMetadata. Earlier releases pass on those that they do not know.
-inline constexpr std::array<std::string_view, 2> kExtraTags{"provenance", "replica"};
+static_assert(kRegularTags.size() <= kMaxMetadata, "other nodes reject a profile with more tags");
 
-/// Sets the profile's metadata, and moves kExtraTags to `extra`.
+/// Sets the profile's metadata, and moves kExtraTags to `extra`. Omits kAppFactsTag if there is no
+/// room for it.
 void set_tags(Profile& profile, const std::map<std::string, std::string>& tags);
 /// The inverse of set_tags(). It omits empty kExtraTags.
 std::map<std::string, std::string> tags_of(const Profile& profile);

@@ -441,7 +441,7 @@ class Trial {
     for (const auto& [i, seat] : whole_.seats) {
       states += "\n" + std::to_string(i) + ": " +
                 std::string{to_string(seat->participant->role())} + ' ' +
-                seat->participant->metadata().at(std::string{cluster::kReplicaKey});
+                seat->participant->metadata().at(std::string{kReplicaKey});
     }
     FAIL("node ", node, " ", violation, " after: ", history_, states);
   }

@@ -28,7 +28,7 @@ std::vector<gossip::RecordWrite> encode_writes(std::vector<cluster::RecordWrite>
 std::map<std::string, std::string> advertised(std::map<std::string, std::string> tags,
                                               const Whole::Host& host) {
   if (!host.is_older_release) return tags;
-  for (const std::string_view key : gossip::kExtraTags) tags.erase(std::string{key});
+  for (const std::string_view key : kExtraTags) tags.erase(std::string{key});
   return tags;
 }
 
@@ -123,7 +123,7 @@ void Whole::queue_callbacks(std::size_t i, gossip::Effects& fx) {
       deliver(i, seat, seat.cluster.set_members(changed, net.now()));
       const bool affects_roles = std::ranges::any_of(changed, [](const Member& member) {
         return member.status != MemberStatus::alive ||
-               member.tag(cluster::kRoleKey).value_or("follower") != "follower";
+               member.tag(kRoleKey).value_or("follower") != "follower";
       });
       if (affects_roles) elect(i, seat);
     });

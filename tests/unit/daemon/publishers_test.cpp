@@ -41,14 +41,14 @@ Member member(std::string id, std::map<std::string, std::string> metadata) {
   Member member;
   member.id = NodeId{std::move(id)};
   member.status = MemberStatus::alive;
-  metadata.emplace(cluster::kObserverKey, "auto");
-  metadata.emplace(cluster::kRoleKey, "publisher");
+  metadata.emplace(kObserverKey, "auto");
+  metadata.emplace(kRoleKey, "publisher");
   member.metadata = std::move(metadata);
   return member;
 }
 
 std::string role(const Member& member) {
-  const auto said = member.metadata.find(std::string{cluster::kRoleKey});
+  const auto said = member.metadata.find(std::string{kRoleKey});
   return said == member.metadata.end() ? "" : said->second;
 }
 
@@ -65,7 +65,7 @@ TEST_CASE("who says that it publishes is not believed without a listed key's wor
                                    member("copy", first.endorsement()), member("reader", {})});
   CHECK(role(seen[0]) == "publisher");
   CHECK(role(seen[1]).empty());
-  CHECK(seen[1].metadata.at(std::string{cluster::kObserverKey}) == "no");
+  CHECK(seen[1].metadata.at(std::string{kObserverKey}) == "no");
   CHECK(role(seen[2]).empty());
   CHECK(role(seen[3]) == "publisher");  // itself
   const auto seats = reader.seats(seen);
