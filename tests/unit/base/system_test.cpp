@@ -48,6 +48,13 @@ TEST_CASE("run_program returns the exit status and the selected output") {
   CHECK(run_program({"/nonexistent"}).error() == boost::system::errc::no_such_file_or_directory);
 }
 
+TEST_CASE("run_program passes on only the standard descriptors") {
+  const UniqueFd inheritable{::open("/dev/null", O_RDONLY)};
+  const std::string path = "/proc/self/fd/" + std::to_string(inheritable.get());
+  CHECK(run_program({"test", "-e", path}).value().status == 1);
+  CHECK(run_program({"test", "-e", "/proc/self/fd/2"}).value().status == 0);
+}
+
 TEST_CASE("run_program kills a program that exceeds the timeout") {
   for (const char* script : {"exec sleep 600", "exec sleep 600 >&-"}) {
     const auto output = run_program({"sh", "-c", script}, {.timeout = 100ms}).value();
