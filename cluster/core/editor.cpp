@@ -686,6 +686,7 @@ void Editor::adopt_one(const RecordWrite& write, Source source) {
       if (const auto record = decode_vip(write.key, value)) vips_.adopt(*record);
       return;
     case RecordKind::node_address:
+    case RecordKind::app_fact:
     case RecordKind::complete:
     case RecordKind::speaker:
     case RecordKind::watcher:

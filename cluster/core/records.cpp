@@ -65,6 +65,7 @@ bool is_in_place(const RecordWrite& write) {
     case RecordKind::vip:
       return write.shard.kind == ShardKind::vips;
     case RecordKind::node_address:
+    case RecordKind::app_fact:
       return write.shard.kind == ShardKind::external;
     case RecordKind::speaker:
       return write.shard.kind == ShardKind::agent_tasks;

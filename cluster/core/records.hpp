@@ -106,6 +106,7 @@ enum class RecordKind : std::uint8_t {
   marathon_app_status = 21,
   marathon_unlisted_task = 25,  // written by 0.4.0, and ignored
   reported_agent = 26,          // its key is the agent ID; see ReportedAgents
+  app_fact = 27,                // see daemon::FactRecords
 };
 
 struct RecordKey {

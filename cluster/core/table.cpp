@@ -74,6 +74,7 @@ void Table::apply_one(const RecordWrite& write, Batch& batch) {
     case RecordKind::drain:
       return apply_drain(write, batch);
     case RecordKind::node_address:
+    case RecordKind::app_fact:
     case RecordKind::watcher:
     case RecordKind::marathon_connection:
     case RecordKind::marathon_app_status:

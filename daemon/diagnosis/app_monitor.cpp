@@ -2,13 +2,13 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <utility>
 
-#include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 
 #include "api/status.hpp"
-#include "base/io/local_addresses.hpp"
+#include "base/io/bulk.hpp"
 #include "base/io/periodic.hpp"
 #include "base/io/task_group.hpp"
 #include "base/io/worker.hpp"
@@ -27,10 +27,7 @@ namespace muster::daemon {
 namespace {
 
 constexpr std::chrono::seconds kSampleInterval{5};
-/// Names both the query and the gossip tag of the nodes that have shared facts.
-constexpr const char* kFactsTopic = "app_facts";
-constexpr std::size_t kMaxSentFacts = 200;
-constexpr std::size_t kMaxFactsBytes = std::size_t{256} * 1024;
+constexpr std::size_t kSliceItems = 50;      // the control thread handles these without a pause
 constexpr std::size_t kMaxFailingApps = 20;  // in /v1/status, and in the requests to Marathon
 /// The kinds of problem that can make this node's connections to a working app fail.
 constexpr std::array<std::string_view, 5> kNodeFaults{"address", "kernel", "cut_off", "gossip",
@@ -48,14 +45,6 @@ std::set<AgentId> unreachable_agents_on_live_hosts(const cluster::Cluster& clust
     return agent != nullptr && cluster.liveness().down().covers(*agent);
   });
   return agents;
-}
-
-bool is_label_of(const VipLabel& label, const Vip& vip, const cluster::Table& view) {
-  if (label.port != vip.endpoint.port || label.protocol != vip.protocol) return false;
-  const IpAddress& address = vip.endpoint.address;
-  if (const auto* const literal = std::get_if<IpAddress>(&label.host)) return *literal == address;
-  const auto allocation = view.vips().get(std::get<VipName>(label.host));
-  return allocation != nullptr && (allocation->v4 == address || allocation->v6 == address);
 }
 
 /// A lower value means that the counter has started again.
@@ -79,6 +68,7 @@ AppMonitor::AppMonitor(const Dependencies& modules) : modules_{modules} {
 }
 
 void AppMonitor::start(TaskGroup& tasks) {
+  sharing_.start(tasks);
   tasks.spawn(every(
       kSampleInterval, [this] { return sample(); }, FirstRun::immediately));
 }
@@ -94,16 +84,7 @@ void AppMonitor::record(const ClusterDelta& delta) {
   };
   tracker_.apply(delta, check_labels, Clock::now());
   has_settled_records_ = false;
-  const auto self = modules_.runtime.config.node.own();
-  for (const auto& [before, after] : delta.tasks) {
-    const Task& task = after != nullptr ? *after : *before;
-    if (std::ranges::count(task.agent_addresses, self) == 0) continue;
-    for (const IpAddress& address : task.addresses) {
-      containers_.erase(address);
-      if (after == nullptr || std::ranges::count(task.agent_addresses, address) > 0) continue;
-      containers_.emplace(address, app_id_of(task));
-    }
-  }
+  flow_names_.record(delta, modules_.runtime.config.node.own());
 }
 
 void AppMonitor::add_fact(api::AppFact fact) {
@@ -119,48 +100,37 @@ void AppMonitor::poll() {
   }
 }
 
-void AppMonitor::add_refusals(lb::nft::Refusals refusals) {
-  // The first sample is the baseline, because the kernel's counters outlive the daemon.
-  auto previous = std::exchange(refusals_, refusals).value_or(refusals);
-  std::vector<IpAddress> host;
-  std::map<Vip, std::map<std::string, std::uint64_t>> counts;  // by caller
-  for (const auto& [flow, total] : refusals) {
-    const std::uint64_t count = counter_increase(previous[flow], total);
-    if (count == 0) continue;
-    const auto container = containers_.find(flow.first);
-    if (host.empty()) host = local_addresses();
-    const bool is_host = std::ranges::count(host, flow.first) > 0;
-    counts[flow.second][container != containers_.end() ? container->second
-                        : is_host                      ? ""
-                                                       : flow.first.to_string()] += count;
-  }
-  if (counts.empty()) return;
-  for (const auto& [id, app] : tracker_.apps()) {
-    for (const auto& [label, tasks] : app.vips) {
-      for (const auto& [vip, callers] : counts) {
-        if (!is_label_of(label, vip, modules_.state.view())) continue;
-        for (const auto& [caller, count] : callers) {
-          add_fact({id, "refused", {}, caller, vip_label(label), {}, count, count});
-          const bool is_app = caller.starts_with('/');
-          const char* const kind = is_app ? "app" : caller.empty() ? "process" : "address";
-          calls_.push_back({kind, is_app ? name_of(caller) : caller, vip_label(label), name_of(id),
-                            0, 0, sample_rate(count)});
-        }
-      }
+asio::awaitable<std::vector<NodeCall>> AppMonitor::add_refusals() {
+  std::vector<NodeCall> calls;
+  if (!modules_.lb.is_running()) co_return calls;
+  auto reading = on_worker_abandonable<std::vector<RefusedFlow>>(
+      modules_.runtime.conntrack,
+      [counter = refusals_] { return counter->take_sample(lb::nft::read_refusals()); });
+  const std::vector<RefusedFlow> flows = co_await std::move(reading);
+  std::size_t handled = 0;
+  for (const RefusedFlow& flow : flows) {
+    const std::string label = vip_label(flow_names_.label_of(flow.vip));
+    const std::string caller = flow_names_.caller_of(flow);
+    const bool is_app = caller.starts_with('/');
+    const char* const kind = is_app ? "app" : caller.empty() ? "process" : "address";
+    for (const std::string& id : tracker_.apps_of(label)) {
+      add_fact({id, "refused", {}, caller, label, {}, flow.count, flow.count});
+      calls.push_back({kind, is_app ? name_of(caller) : caller, label, name_of(id), 0, 0,
+                       sample_rate(flow.count)});
     }
+    if (++handled % kSliceItems == 0) co_await yield_to_others(modules_.runtime.control());
   }
+  co_return calls;
 }
 
 void AppMonitor::add_backend_outages() {
   const lb::Balancer* const balancer = modules_.lb.running_balancer();
   if (balancer == nullptr || backend_outages_.empty() || !node_faults_.empty()) return;
-  const auto failing = balancer->failing_vips();
-  for (const auto& [id, app] : tracker_.apps()) {
-    for (const auto& [label, tasks] : app.vips) {
-      const auto failures = failing.find(vip_label(label));
-      if (failures == failing.end() || !backend_outages_.contains(to_string(label))) continue;
-      const char* const detail = failures->second.refusing > 0 ? "refused" : "timeout";
-      if (app.is_up) add_fact({id, "backends", {}, {}, failures->first, detail});
+  for (const auto& [label, failures] : balancer->failing_vips()) {
+    if (!backend_outages_.contains(label.substr(0, label.rfind('/')))) continue;
+    const char* const detail = failures.refusing > 0 ? "refused" : "timeout";
+    for (const std::string& id : tracker_.apps_of(label)) {
+      if (tracker_.apps().at(id).is_up) add_fact({id, "backends", {}, {}, label, detail});
     }
   }
 }
@@ -195,22 +165,20 @@ std::string AppMonitor::name_of(const std::string& id) const {
 }
 
 asio::awaitable<void> AppMonitor::sample() {
-  auto read = [stats = modules_.edge.stats(), balances = modules_.lb.is_running()] {
-    return std::pair{balances ? lb::nft::read_refusals() : lb::nft::Refusals{},
-                     stats != nullptr ? stats->read() : RouteTotals{}};
+  auto read = [stats = modules_.edge.stats()] {
+    return stats != nullptr ? stats->read() : RouteTotals{};
   };
-  auto reading = on_worker_abandonable<decltype(read())>(modules_.runtime.conntrack, read);
-  auto counters = co_await std::move(reading);
-  calls_.clear();
-  add_refusals(std::move(counters.first));
+  auto reading = on_worker_abandonable<RouteTotals>(modules_.runtime.conntrack, read);
+  RouteTotals totals = co_await std::move(reading);
+  calls_ = co_await add_refusals();
   add_backend_outages();
-  add_ingress_traffic(std::move(counters.second));
+  add_ingress_traffic(std::move(totals));
   local_.expire(Clock::now());
-  const Facts own = local_facts();
+  Facts own = local_facts();
   modules_.edge.set_route_errors(own);
-  modules_.gossip.set_tag(kFactsTopic, std::ranges::any_of(own, is_shared) ? "yes" : "");
-  auto querying = query_facts(kFactsTopic);
-  remote_ = co_await std::move(querying);
+  std::erase_if(own, std::not_fn(is_shared));
+  sharing_.publish(own);
+  co_await yield_to_others(modules_.runtime.control());
   if (modules_.state.delivered_complete()) update_records();
 }
 
@@ -238,29 +206,9 @@ void AppMonitor::update_records() {
   metrics_->update(records, address_, vip_outages_, std::time(nullptr));
 }
 
-/// Queries the other nodes that have the tag, or all of them if it is empty.
-asio::awaitable<AppMonitor::Facts> AppMonitor::query_facts(std::string tag) {
-  Facts facts;
-  if (!tag.empty() && modules_.gossip.members_with_tag(tag).empty()) co_return facts;
-  ClusterQueries::Query query{.topic = kFactsTopic,
-                              .argument = tag.empty() ? "all" : "shared",
-                              .max_response_bytes = kMaxFactsBytes,
-                              .max_age = Duration{2'000},
-                              .tag = tag};
-  const ClusterQueries::Responses responses =
-      co_await modules_.gossip.queries().run(std::move(query));
-  for (const NodeResponse& response : *responses) {
-    if (response.self || response.result != QueryResult::ok) continue;
-    ErrorCode ignored;
-    std::ranges::move(api::from_json<api::AppPart>(json::parse(response.text, ignored)).facts,
-                      std::back_inserter(facts));
-  }
-  co_return facts;
-}
-
 AppMonitor::Facts AppMonitor::known_facts() const {
   Facts facts = local_facts();
-  facts.insert(facts.end(), remote_.begin(), remote_.end());
+  std::ranges::move(sharing_.remote(), std::back_inserter(facts));
   return facts;
 }
 
@@ -368,7 +316,7 @@ void AppMonitor::add_routes(Router& router) {
         api::AppPart part{.facts = local_facts()};
         const auto others = std::ranges::stable_partition(part.facts, is_shared);
         if (argument != "all") part.facts.erase(others.begin(), others.end());
-        part.facts.resize(std::min(part.facts.size(), kMaxSentFacts));
+        part.facts.resize(std::min(part.facts.size(), FactRecords::kMaxPerSource));
         respond(json::serialize(api::to_json(part)));
       });
   router.get("/v1/apps", {.needs_state = true}, [this](const Request& request) {
@@ -380,7 +328,7 @@ void AppMonitor::add_routes(Router& router) {
 }
 
 asio::awaitable<Reply> AppMonitor::list_with_all_nodes() {
-  auto querying = query_facts({});
+  auto querying = sharing_.query_all();
   Facts facts = co_await std::move(querying);
   std::ranges::move(local_facts(), std::back_inserter(facts));
   auto build = [apps = list(facts)] { return json_response(apps); };

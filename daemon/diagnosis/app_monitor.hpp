@@ -12,9 +12,9 @@
 #include "daemon/diagnosis/app_metrics.hpp"
 #include "daemon/diagnosis/local_app_facts.hpp"
 #include "daemon/edge/edge_module.hpp"
-#include "daemon/gossip/cluster_query.hpp"
+#include "daemon/gossip/fact_sharing.hpp"
+#include "daemon/lb/refusal_counter.hpp"
 #include "daemon/queries/calls.hpp"
-#include "lb/io/nft/refusals.hpp"
 
 namespace muster::daemon {
 
@@ -25,8 +25,8 @@ class QueryModule;
 /// Maintains the health record of each app, and serves it in /v1/apps, /v1/status and the metrics.
 ///
 /// Every node tracks the instances itself. The few nodes that see task failures, Marathon or the
-/// ingress advertise a gossip tag while they have facts, and the others then query them. Any node
-/// can see VIP connections fail, so those facts are collected only on request.
+/// ingress share their facts with the others. Any node can see VIP connections fail, so those facts
+/// are collected only on request.
 class AppMonitor final : public Module {
  public:
   struct Dependencies {
@@ -52,7 +52,7 @@ class AppMonitor final : public Module {
 
   /// Returns the facts that this node has seen itself.
   Facts local_facts() const { return local_.list(Clock::now()); }
-  /// Adds the facts of the tagged nodes, which are up to one sample interval old.
+  /// Adds the facts that the other nodes share.
   Facts known_facts() const;
   /// Ignores the facts about other apps. An unknown app has the default record.
   api::AppHealth health_of(const std::string& id, Facts facts) const;
@@ -65,11 +65,11 @@ class AppMonitor final : public Module {
 
   asio::awaitable<void> sample();
   void add_fact(api::AppFact fact);
-  void add_refusals(lb::nft::Refusals refusals);
+  /// Returns the refusals as rows of the service map.
+  asio::awaitable<std::vector<NodeCall>> add_refusals();
   void add_backend_outages();
   void add_ingress_traffic(RouteTotals totals);
   std::string name_of(const std::string& id) const;
-  asio::awaitable<Facts> query_facts(std::string tag);
   void update_records();
   /// Assesses the unsettled apps, those with facts, and the first `extra` of all apps.
   Records assess(const Facts& facts, std::size_t extra = 0) const;
@@ -80,11 +80,11 @@ class AppMonitor final : public Module {
   AppTracker tracker_;
   bool has_settled_records_ = false;  // the latest update found no fault, and no task has changed
   LocalAppFacts local_;
-  Facts remote_;
-  std::string address_;                          // of this node
-  std::map<IpAddress, std::string> containers_;  // the app IDs of this node's containers
-  std::optional<lb::nft::Refusals> refusals_;    // the previous sample
-  RouteTotals routes_;                           // likewise
+  FactSharing sharing_{modules_.runtime, modules_.gossip};
+  std::string address_;  // of this node
+  FlowNames flow_names_;
+  std::shared_ptr<RefusalCounter> refusals_ = std::make_shared<RefusalCounter>();  // for a worker
+  RouteTotals routes_;              // the previous sample
   VipOutageTimes backend_outages_;  // the VIPs whose backends all fail this node's connections
   std::set<std::string_view> node_faults_;  // the kinds of problem that make apps appear to fail
   VipOutageTimes vip_outages_;

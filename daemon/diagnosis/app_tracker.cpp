@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/task_identity.hpp"
+#include "daemon/lb/listings.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -59,7 +60,10 @@ void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels
   std::map<std::string, TrackedApp*> changed;
   const auto app_of = [&](const Task& task) -> TrackedApp& {
     const auto [entry, is_first] = changed.try_emplace(app_id_of(task));
-    if (is_first) entry->second = &apps_[entry->first];
+    if (is_first) {
+      entry->second = &apps_[entry->first];
+      unindex_vips(entry->first, *entry->second);
+    }
     return *entry->second;
   };
   for (const auto& [before, after] : delta.tasks) {
@@ -77,6 +81,7 @@ void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels
     // The history of the first state is unknown, and a restart must not hide an outage.
     app->has_served = app->has_served || !has_complete_state_;
     update(id, *app, now);
+    for (const auto& [vip, tasks] : app->vips) apps_by_vip_[{vip_label(vip), id}] = tasks;
   }
   has_complete_state_ = has_complete_state_ || delta.complete;
 }
@@ -125,8 +130,24 @@ void AppTracker::expire(TimePoint now) {
   std::erase_if(unsettled_, [&](const std::string& id) {
     const TrackedApp& app = apps_.at(id);
     const bool is_due = now - app.changed_at >= kRetention || unsettled_.size() > kMaxUnsettled;
-    return is_due && app.tasks_by_name.empty() && app.wanted() == 0 && apps_.erase(id) > 0;
+    if (!is_due || !app.tasks_by_name.empty() || app.wanted() > 0) return false;
+    unindex_vips(id, app);
+    return apps_.erase(id) > 0;
   });
+}
+
+void AppTracker::unindex_vips(const std::string& id, const TrackedApp& app) {
+  for (const auto& vip : app.vips) apps_by_vip_.erase({vip_label(vip.first), id});
+}
+
+std::vector<std::string> AppTracker::apps_of(const std::string& vip) const {
+  std::vector<std::string> current;
+  std::vector<std::string> former;
+  auto entry = apps_by_vip_.lower_bound({vip, ""});
+  for (; entry != apps_by_vip_.end() && entry->first.first == vip; ++entry) {
+    (entry->second > 0 ? current : former).push_back(entry->first.second);
+  }
+  return current.empty() ? former : current;
 }
 
 }  // namespace muster::daemon

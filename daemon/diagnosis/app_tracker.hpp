@@ -6,6 +6,8 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "base/cluster_delta.hpp"
 #include "base/time.hpp"
@@ -62,12 +64,18 @@ class AppTracker {
   const std::map<std::string, TrackedApp>& apps() const noexcept { return apps_; }
   /// Returns the IDs of the apps with missing instances or impaired tasks.
   const std::set<std::string>& unsettled() const noexcept { return unsettled_; }
+  /// Returns the IDs of the apps whose tasks declare the VIP, or else of those that last did.
+  /// `vip` is the result of vip_label().
+  std::vector<std::string> apps_of(const std::string& vip) const;
 
  private:
+  void unindex_vips(const std::string& id, const TrackedApp& app);
   void update(const std::string& id, TrackedApp& app, TimePoint now);
 
   std::map<std::string, TrackedApp> apps_;
   std::set<std::string> unsettled_;
+  /// The task counts of TrackedApp::vips, by VIP and app.
+  std::map<std::pair<std::string, std::string>, std::int64_t> apps_by_vip_;
   bool has_complete_state_ = false;
   bool has_configured_ = false;
 };

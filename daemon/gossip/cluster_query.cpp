@@ -118,7 +118,7 @@ std::shared_ptr<ClusterQueries::Round> ClusterQueries::send(const Query& query,
   const gossip::MemberList members = gossip_.advertised_members();
   for (const Member& member : *members) {
     const bool is_self = member.id == gossip_.self();
-    if (!is_self && !query.tag.empty() && !member.tag(query.tag)) continue;
+    if (!is_self && !query.nodes.empty() && !query.nodes.contains(member.id)) continue;
     NodeResponse& node = is_self ? round->nodes.front() : round->nodes.emplace_back();
     node.node = member.id;
     if (!member.endpoints.empty()) node.address = member.address();

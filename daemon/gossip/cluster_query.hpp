@@ -25,6 +25,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -77,7 +78,7 @@ class ClusterQueries {
     Duration timeout{2'000};
     /// The responses to an identical query are reused for this long.
     Duration max_age{0};
-    std::string tag = {};  // if set, other nodes without this gossip tag are omitted
+    std::set<NodeId> nodes = {};  // if not empty, only these and this node are queried
   };
   /// One entry for each known node, including those that are down, sorted by address. Never null.
   using Responses = std::shared_ptr<const std::vector<NodeResponse>>;

@@ -56,7 +56,11 @@ class GossipModule final : public Module {
   std::uint64_t revision() const override;
 
   /// Routes the records of one shard kind to `owner`. Call it from a module's constructor.
-  void attach(cluster::ShardKind kind, ShardOwner& owner) { replicator_.attach(kind, owner); }
+  /// With `only`, `owner` receives just that record kind, instead of the shard kind's owner.
+  void attach(cluster::ShardKind kind, ShardOwner& owner,
+              std::optional<cluster::RecordKind> only = {}) {
+    replicator_.attach({kind, only, &owner});
+  }
   /// Advertises a key and value to all nodes. An empty value removes the tag.
   void set_tag(std::string_view key, std::string_view value);
   /// Like set_tag(), but other nodes see all the changes together.

@@ -51,9 +51,15 @@ void Replicator::flush(gossip::Node& node) {
 }
 
 /// Returns owners_.size() for the kinds of the cluster state.
-std::size_t Replicator::owner_index(cluster::ShardKind kind) const {
-  return static_cast<std::size_t>(std::ranges::find(owners_, kind, &Attachment::kind) -
-                                  owners_.begin());
+std::size_t Replicator::owner_index(cluster::ShardKind kind,
+                                    std::optional<cluster::RecordKind> record) const {
+  std::size_t shard_owner = owners_.size();
+  for (std::size_t i = 0; i < owners_.size(); ++i) {
+    if (owners_[i].kind != kind) continue;
+    if (owners_[i].only == record) return i;
+    if (!owners_[i].only) shard_owner = i;
+  }
+  return shard_owner;
 }
 
 void Replicator::receive(std::vector<gossip::RecordWrite> records) {
@@ -72,7 +78,7 @@ void Replicator::apply_slice() {
     gossip::RecordWrite& record = batch.records[batch.next];
     auto parsed = cluster::parse_write(record.shard, record.key, std::move(record.value));
     if (parsed) {
-      by_owner[owner_index(parsed->shard.kind)].push_back(std::move(*parsed));
+      by_owner[owner_index(parsed->shard.kind, parsed->key.kind)].push_back(std::move(*parsed));
     } else {
       log_once_.warn("cluster: skipped a replicated record: " +
                      std::string{to_string(parsed.error())});

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <deque>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,12 +21,13 @@ class Replicator {
  public:
   struct Attachment {
     cluster::ShardKind kind;
+    std::optional<cluster::RecordKind> only;
     ShardOwner* owner;
   };
 
   Replicator(Runtime& runtime, ClusterState& state) : runtime_{runtime}, state_{state} {}
 
-  void attach(cluster::ShardKind kind, ShardOwner& owner) { owners_.push_back({kind, &owner}); }
+  void attach(const Attachment& attachment) { owners_.push_back(attachment); }
   const std::vector<Attachment>& owners() const noexcept { return owners_; }
 
   /// Sends the pending records of all owners.
@@ -41,7 +43,8 @@ class Replicator {
     std::size_t next = 0;  // the first record that has not been applied
   };
 
-  std::size_t owner_index(cluster::ShardKind kind) const;
+  std::size_t owner_index(cluster::ShardKind kind,
+                          std::optional<cluster::RecordKind> record = {}) const;
   void apply_slice();
 
   Runtime& runtime_;

@@ -170,7 +170,7 @@ TEST_CASE("refused connections are counted by client and VIP, and others are not
       CHECK(refusal_of_udp(at("11.0.0.9:80")) == ECONNREFUSED);
     });
   }
-  lb::nft::Refusals refusals = net.node.run([] { return lb::nft::read_refusals(); });
+  lb::nft::Refusals refusals = net.node.run([] { return lb::nft::read_refusals().value(); });
   CHECK(refusals.size() == 4);
   CHECK(refusals[{ip("10.1.0.2"), tcp("11.0.0.9:80")}] == 3);
   CHECK(refusals[{ip("10.1.0.2"), udp("11.0.0.9:80")}] == 1);

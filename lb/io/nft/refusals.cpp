@@ -48,10 +48,10 @@ void VipTableWriter::count_refusals(std::string_view chain, Protocol protocol) {
   });
 }
 
-Refusals read_refusals() {
+Result<Refusals> read_refusals() {
   Refusals refusals;
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
-  if (!socket) return refusals;
+  if (!socket) return socket.error();
   for (const Family family : kFamilies) {
     for (const Protocol protocol : kProtocols) {
       const auto add = [&](netlink::Bytes element) {
@@ -61,8 +61,12 @@ Refusals read_refusals() {
         if (client && vip) refusals[{*client, {protocol, *vip}}] += packets_of(element);
       };
       for (const char* table : {muster::nft::kVipTable, muster::nft::kIpvsTable}) {
-        (void)muster::nft::dump_set(*socket, family, table, refusals_name(protocol),
-                                    [&add](const auto& message) { each_element(message, add); });
+        const auto done =
+            muster::nft::dump_set(*socket, family, table, refusals_name(protocol),
+                                  [&add](const auto& message) { each_element(message, add); });
+        if (!done && done.error() != boost::system::errc::no_such_file_or_directory) {
+          return done.error();
+        }
       }
     }
   }

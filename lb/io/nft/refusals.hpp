@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/endpoint.hpp"
+#include "base/result.hpp"
 
 namespace muster::lb::nft {
 
@@ -12,7 +13,7 @@ namespace muster::lb::nft {
 using Refusals = std::map<std::pair<IpAddress, Vip>, std::uint64_t>;
 
 /// Reads the counters of all drivers in this network namespace. The kernel drops a counter a minute
-/// after its last refusal. Tables that cannot be read are omitted.
-Refusals read_refusals();
+/// after its last refusal. A missing table is not an error.
+Result<Refusals> read_refusals();
 
 }  // namespace muster::lb::nft
