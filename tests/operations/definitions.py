@@ -7,7 +7,7 @@ control when a release is healthy, and when an app's tasks exit.
 import pathlib
 from typing import Any
 
-from .model import PUBLIC_PORT, SERVICES, App, Release
+from .model import PUBLIC_PORT, SERVICES, App, Path, Release
 
 Json = dict[str, Any]
 
@@ -78,7 +78,10 @@ def definition(directory: pathlib.Path, app: App) -> Json:
     for index, port in enumerate(release.ports):
         if port == PUBLIC_PORT:
             labels[f"HAPROXY_{index}_VHOST"] = host_name(app.service)
-            ports.append({"name": port, "labels": {"VIP_0": f"/{app.service}:80", "VIP_1": f"{vip_address(app.service)}:80"}})
+            if release.broken_path is Path.INGRESS:
+                labels[f"HAPROXY_{index}_BACKEND_NETWORK_ALLOWED_ACL"] = "10.66.0.0/244"
+            name = f"{app.service}-renamed" if release.broken_path is Path.VIP_NAME else app.service
+            ports.append({"name": port, "labels": {"VIP_0": f"/{name}:80", "VIP_1": f"{vip_address(app.service)}:80"}})
         else:
             labels[f"HAPROXY_{index}_ENABLED"] = "false"
             ports.append({"name": port})

@@ -17,6 +17,7 @@ REGRESSIONS_IN_0_4_0 = {
 
 FIXED_SEQUENCES = {
     **REGRESSIONS_IN_0_4_0,
+    "wrong-labels": parse("mislabel"),
     "public-port-moves": parse("change-ports:shop:admin+http change-ports:shop:http"),
     # The second operation of each pair moves the route to the app whose ID sorts first.
     "blue-green-in-both-orders": parse("blue-green:shop:slow blue-green:shop:slow roll-back:shop:cancel"),

@@ -50,6 +50,7 @@ class Release:
     ports: tuple[str, ...] = (PUBLIC_PORT,)
     check: str = "mesos"
     is_on_overlay: bool = False
+    broken_path: Path | None = None  # a wrong label makes the VIP name or the ingress fail
 
 
 @dataclasses.dataclass(frozen=True)
@@ -135,7 +136,7 @@ def expect(state: State, placement: Placement, probe: Probe) -> Expectation:
         if app.service != probe.service or probe.app_id not in ("", app.id) or app.instances == 0:
             continue
         is_reachable = bool(placement.get(app.id, frozenset()) - state.hosts_off)
-        required = required or (app.healthy and is_reachable)
+        required = required or (app.healthy and is_reachable and probe.path is not app.release.broken_path)
         releases = [app.release] if app.healthy else []
         if probe.path is Path.TASK_NAME:  # by default, DNS also lists unhealthy tasks
             releases = [app.release, app.pending_release or app.release]

@@ -252,7 +252,7 @@ def run_failing_trial(monkeypatch, directory, failing="candidate", expect_regres
     """Every step fails on one of the two daemons. Returns whether the trial passed, and the steps that ran on the candidate."""
     steps = []
 
-    def run_step(driver, clients, step, working):
+    def run_step(driver, clients, states, step, working):
         if driver.daemon == "candidate":
             steps.append(step)
         return failure(step) if driver.daemon == failing else Outcome(step), working

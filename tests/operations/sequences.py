@@ -8,10 +8,11 @@ from collections.abc import Mapping
 from .app_operations import APP_OPERATIONS
 from .cluster_operations import CLUSTER_OPERATIONS
 from .ingress_operations import INGRESS_OPERATIONS
+from .mistakes import MISTAKES
 from .model import Layout
 from .plan import NODE, NotApplicable, Operation, OperationKind, Plan, Step
 
-KINDS = {**APP_OPERATIONS, **CLUSTER_OPERATIONS, **INGRESS_OPERATIONS}
+KINDS = {**APP_OPERATIONS, **CLUSTER_OPERATIONS, **INGRESS_OPERATIONS, **MISTAKES}
 
 # The categories of a generated sequence. It ends with a change of an app, which reveals nodes that receive no updates.
 PATTERN = (APP_OPERATIONS, CLUSTER_OPERATIONS, APP_OPERATIONS, APP_OPERATIONS, CLUSTER_OPERATIONS, APP_OPERATIONS,

@@ -41,6 +41,8 @@ class Result(NamedTuple):
 class Kind(enum.Enum):
     MISROUTED = "another port or service responded"
     UNAVAILABLE = "requests failed after the settling time"
+    REPORTED_OK = "the app was reported as ok after its clients had failed for 30 s"
+    REPORTED_FAILED = "the app was reported as failed while all its clients succeeded"
     UNWANTED = "an unhealthy or replaced release responded after the settling time"
     INTERRUPTED = "requests failed during a step that should not disturb them"
     LOST = "a request failed during a step that must not lose any"
