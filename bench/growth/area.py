@@ -9,7 +9,7 @@ import statistics
 from collections.abc import Callable
 from typing import Any
 
-from growth import operations, small_operations
+from growth import operations, outage, small_operations
 from growth.node import CHANGES_PER_SECOND, Node, running_node
 from growth.operations import Cost
 
@@ -49,7 +49,7 @@ def changes(bench: Any, node: Node) -> dict[str, Cost]:
 
 
 GROUPS = {"growth.routes": routes, "growth.commands": commands, "growth.changes": changes}
-ROWS = [*GROUPS, *small_operations.COMPARISONS]
+ROWS = [*GROUPS, *small_operations.COMPARISONS, *outage.OUTAGES]
 
 
 def excess_growth(small: Cost, large: Cost) -> float:
@@ -85,4 +85,5 @@ def run(bench: Any) -> list[Any]:
         with contextlib.ExitStack() as stack:
             nodes = [stack.enter_context(running_node(bench, size, sections=ALL_FEATURES)) for size in (vips, 10 * vips)]
             rows += [measure_group(bench, name, nodes) for name in groups]
+    rows += [outage.measure(bench, Row, name) for name in outage.OUTAGES if bench.only in name]
     return rows + [small_operations.compare(bench, Row, name) for name in small_operations.COMPARISONS if bench.only in name]

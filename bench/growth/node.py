@@ -61,9 +61,11 @@ class Node:
         self.next_task += 1 + (app - self.next_task - 1) % self.vips
         return app_task(self.next_task, self.vips, protocol)
 
+    def vip_address(self, app: int) -> str:
+        return str(json.loads(self.daemon.get(f"/v1/vips?vip=app{app}.marathon", 60))[0]["address"].partition(":")[0])
+
     def used_addresses(self) -> list[tuple[str, int]]:
-        vips = (json.loads(self.daemon.get(f"/v1/vips?vip=app{app}.marathon", 60))[0] for app in range(min(USED_VIPS, self.vips)))
-        return [(vip["address"].partition(":")[0], 80) for vip in vips]
+        return [(self.vip_address(app), 80) for app in range(min(USED_VIPS, self.vips))]
 
     def is_running(self) -> bool:
         """Returns true if a thread runs or waits for a CPU."""

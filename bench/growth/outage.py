@@ -1,0 +1,78 @@
+"""The control thread's longest pause while a tenth of the apps refuse their clients.
+
+A pause is the CPU time that the thread uses while a request for /healthz waits. Unlike the response time, it excludes the time
+in which other programs have the CPU.
+"""
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import pathlib
+import socket
+import time
+from collections.abc import Iterator
+from typing import Any
+
+from growth.node import Node, app_task, running_node, update_event
+from one_daemon import HTTP
+
+OUTAGES = {"growth.outage.tasks": "have no task", "growth.outage.ports": "have a closed port"}
+TARGET_MILLISECONDS = 20
+CONNECTIONS_PER_SECOND = 120
+OUTAGE_SECONDS = 60  # the daemon reports some failures only after 30 s
+REQUEST_GAP_SECONDS = 0.002
+
+
+def control_thread_seconds(node: Node) -> float:
+    return int(pathlib.Path(f"/proc/{node.daemon.process.pid}/schedstat").read_text().split()[0]) / 1e9
+
+
+@contextlib.contextmanager
+def low_priority_daemon(node: Node) -> Iterator[None]:
+    """Lets this thread preempt the control thread on one CPU, so that work after a response does not count as a pause."""
+    cpus = os.sched_getaffinity(0)
+    for thread in (0, node.daemon.process.pid):
+        os.sched_setaffinity(thread, {min(cpus)})
+    os.setpriority(os.PRIO_PROCESS, node.daemon.process.pid, os.getpriority(os.PRIO_PROCESS, 0) + 5)
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, cpus)
+
+
+def pauses(node: Node, addresses: list[str], seconds: float) -> Iterator[float]:
+    """Connects to the VIPs in turn, and yields the pause of each request in seconds."""
+    began, connections, targets = time.monotonic(), 0, itertools.cycle(addresses)
+    with contextlib.closing(http.client.HTTPConnection(HTTP.removeprefix("http://"), timeout=600)) as api:
+        while (elapsed := time.monotonic() - began) < seconds:
+            while connections < elapsed * CONNECTIONS_PER_SECOND:
+                with socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as client:
+                    client.connect_ex((next(targets), 80))
+                connections += 1
+            api.request("GET", "/healthz")
+            before = control_thread_seconds(node)
+            api.getresponse().read()
+            yield control_thread_seconds(node) - before
+            time.sleep(REQUEST_GAP_SECONDS)
+
+
+def measure(bench: Any, row: Any, name: str) -> Any:
+    apps = bench.size(5_000, 200)
+    failing = range(apps - apps // 10, apps)  # nothing listens on the ports of these apps
+    with running_node(bench, apps, backends=1) as node, node.namespace.entered():
+        addresses = [node.vip_address(app) for app in failing]
+        if name == "growth.outage.tasks":
+            for app in failing:
+                node.master.publish(update_event(app_task(app, apps), "TASK_FAILED"))
+            node.wait_for_backends(apps - len(failing))
+        time.sleep(bench.size(10, 0))  # the daemon saves and verifies its new state
+        with low_priority_daemon(node):
+            longest = sorted(pauses(node, addresses, bench.size(OUTAGE_SECONDS, 1)), reverse=True)[:20]
+        noticed = sum(bool(app["health"]["facts"]) for app in json.loads(node.daemon.get("/v1/apps", 600)))
+    bench.note(f"{name}: {noticed} apps have failures; the longest pauses in ms: {' '.join(f'{pause * 1000:.0f}' for pause in longest)}")
+    if not noticed and not bench.short:
+        raise RuntimeError("the daemon has not noticed the outage")
+    milliseconds = longest[0] * 1000
+    return row(name, f"longest pause of the control thread while 500 of 5,000 apps {OUTAGES[name]}", f"{milliseconds:.1f} ms",
+               f"{TARGET_MILLISECONDS} ms", milliseconds / TARGET_MILLISECONDS, 1)
