@@ -42,5 +42,8 @@ muster_pytest("diagnosis: all commands give the same reason for an incident" e2e
 muster_pytest("diagnosis: failing apps are named on every node" e2e/cli/app_health_test.py SELECT "not prometheus")
 muster_pytest("diagnosis: trace accepts URLs, host names and task addresses" e2e/cli/trace_forms_test.py)
 muster_pytest("api: 200 blocking queries return together" e2e/api/many_waiters_test.py TIMED)
+foreach(records plain signed)
+  muster_pytest("diagnosis: nodes share facts without polling (${records})" e2e/cluster/shared_facts_test.py SELECT "polling and ${records}")
+endforeach()
 muster_pytest("api: responses match openapi.yaml" e2e/api/openapi_test.py)
 muster_pytest("migration: the documented steps work on a former DC/OS node" e2e/docs/migration_test.py)
