@@ -8,10 +8,6 @@ namespace {
 
 constexpr std::string_view kToContainers = ": containers ";
 constexpr std::string_view kFromContainers = ": from containers ";
-/// Filters the connections to Docker's bridges. Since Docker 28, it drops unpublished ports.
-constexpr const char* kDockerPortsChain = "DOCKER";
-/// Drops packets between Docker's bridges. Internal networks are isolated in another chain.
-constexpr const char* kDockerIsolationChain = "DOCKER-ISOLATION-STAGE-2";
 
 /// Whether `says` holds for a chain that packets get to from `from`, over `ways`.
 bool anywhere(const Table& table, const std::string& from, bool Chain::*says,
@@ -60,12 +56,8 @@ std::string container_note(const Accepted& accepted) {
   switch (accepted.way) {
     case Way::to_containers:
       return std::string{kToContainers} + range + " and their host ports";
-    case Way::to_overlay_bridges:
-      return std::string{kFromContainers} + range + " to overlay bridges";
     case Way::to_published_ports:
-      return std::string{kFromContainers} + range + " to published ports";
-    case Way::to_host_ports:
-      return std::string{kToContainers} + range + " through host ports";
+      return std::string{kFromContainers} + "to published ports";
     case Way::to_other_bridges:
       return std::string{kFromContainers} + range + " to other bridges";
     case Way::containers_to_node:
@@ -101,6 +93,13 @@ std::vector<Accepted> docker_rules(const std::vector<Accepted>& wanted,
     for (const Way way : ways) rules.push_back({.to = rule.to, .way = way});
   }
   return rules;
+}
+
+/// Other nodes reach a published port, so other bridges do too, as they do through Docker's proxy.
+/// A port on loopback stays closed.
+Accepted published_ports_rule(Kind kind) {
+  return {.to = *Prefix::parse(kind == Kind::ip6 ? "::1/128" : "127.0.0.0/8"),
+          .way = Way::to_published_ports};
 }
 
 bool drops_by_default(const Table& table, const std::string& name, const Chain& chain) {
@@ -192,8 +191,8 @@ Plan plan(const std::vector<Table>& tables, const Acceptance& acceptance, std::s
       if (can_drop && !wanted.empty()) {
         rules[name] = wanted;
         if (!chain.last_docker_jump) continue;
-        rules[kDockerIsolationChain] = docker_rules(
-            wanted, {Way::to_overlay_bridges, Way::to_published_ports, Way::to_host_ports});
+        rules[kDockerIsolationChain] = docker_rules(wanted, {Way::to_containers});
+        rules[kDockerIsolationChain].push_back(published_ports_rule(table.kind));
         // Docker before 28 jumps there directly, and leaves unpublished ports to the chain's
         // default. muster's accept rule for outgoing connections would open them.
         const bool relies_on_default =

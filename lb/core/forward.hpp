@@ -31,10 +31,8 @@ enum class Way : std::uint8_t {
   to_vips,
   to_containers,  // directly or through a host port
   from_containers,
-  // These are for Docker's chains; plan() derives them from `from_containers`.
-  to_overlay_bridges,  // from containers to the bridges of `muster network docker`
-  to_published_ports,  // from containers, after DNAT
-  to_host_ports,       // to containers, after DNAT
+  // These are for Docker's chains; plan() derives them.
+  to_published_ports,  // after DNAT, unless the original destination is in `Accepted::to`
   to_other_bridges,    // from containers, without DNAT; the only rule that drops
   // These are for input chains.
   containers_to_node,  // from muster-cni's interfaces and the tunnel
@@ -110,7 +108,8 @@ struct Chain {
   std::multimap<std::string, std::uint64_t> ours;
   /// The handle of the last rule that jumps to one of Docker's chains.
   std::optional<std::uint64_t> last_docker_jump;
-  /// muster's rules that precede such a jump, or that follow a drop in one of Docker's chains.
+  /// muster's rules that precede such a jump, that follow a drop in one of Docker's chains, or
+  /// that have the verdict of an earlier release.
   std::set<std::uint64_t> misplaced;
 };
 
@@ -122,6 +121,11 @@ struct Table {
   std::string name;
   std::map<std::string, Chain> chains;
 };
+
+/// Filters the connections to Docker's bridges. Since Docker 28, it drops unpublished ports.
+inline constexpr const char* kDockerPortsChain = "DOCKER";
+/// Drops packets between Docker's bridges. Internal networks are isolated in another chain.
+inline constexpr const char* kDockerIsolationChain = "DOCKER-ISOLATION-STAGE-2";
 
 /// Includes DOCKER-USER, which has the operator's rules.
 constexpr bool is_docker_chain(std::string_view name) noexcept {
@@ -146,7 +150,7 @@ struct Plan {
 
 /// Puts accept rules into each base chain that can drop, after its jumps to Docker's chains, so
 /// that DOCKER-USER and Docker's isolation apply first. Two of Docker's chains get rules that
-/// return early, which exempt only VIPs and the overlay. An empty acceptance removes all rules.
+/// exempt only VIPs, published ports and the overlay. An empty acceptance removes all rules.
 /// A chain that accepts translated packets cannot drop them. Rules for input go only into chains
 /// that drop by default, so that they do not override a blocklist.
 Plan plan(const std::vector<Table>& tables, const Acceptance& acceptance, std::string_view tag);

@@ -307,7 +307,9 @@ TEST_CASE("muster's rules follow Docker's jumps, and replace those of earlier re
   const std::string before = ruleset(net.node);
   net.node.shell(
       "for chain in FORWARD DOCKER-USER; do iptables-nft -I $chain -m conntrack --ctorigdst "
-      "11.0.0.0/8 -m comment --comment 'muster: VIPs 11.0.0.0/8' -j ACCEPT; done");
+      "11.0.0.0/8 -m comment --comment 'muster: VIPs 11.0.0.0/8' -j ACCEPT; done; "
+      "iptables-nft -I DOCKER -m conntrack --ctorigdst 11.0.0.0/8 -m comment --comment "
+      "'muster: VIPs 11.0.0.0/8' -j RETURN");
   BalancerOptions options = accepting();
   options.overlay.ranges = {*Prefix::parse("9.0.0.0/8")};
   const auto list = [&](const std::string& chain) {
@@ -326,8 +328,12 @@ TEST_CASE("muster's rules follow Docker's jumps, and replace those of earlier re
           "-j REJECT --reject-with icmp-port-unreachable\n");
     }));
     CHECK(list("DOCKER") ==
-          "-m conntrack --ctorigdst 11.0.0.0/8 -j RETURN\n"
+          "-m conntrack --ctorigdst 11.0.0.0/8 -j ACCEPT\n"
           "! -o d-+ -m conntrack ! --ctstate DNAT --ctorigsrc 9.0.0.0/8 -j DROP\n");
+    CHECK(list("DOCKER-ISOLATION-STAGE-2")
+              .starts_with("-m conntrack --ctorigdst 11.0.0.0/8 -j RETURN\n"
+                           "-m conntrack --ctreplsrc 9.0.0.0/8 -j RETURN\n"
+                           "-m conntrack --ctstate DNAT ! --ctorigdst 127.0.0.0/8 -j RETURN\n"));
     CHECK(eventually_reaches(net.client, "11.0.0.1:80"));
     // Docker inserts such a rule for each new network.
     net.node.shell("iptables-nft -I DOCKER-ISOLATION-STAGE-2 -o br0 -j DROP");

@@ -77,7 +77,10 @@ void note_jump(const std::string& target, bool is_conditional, std::uint64_t han
 void note_rule(const rules::Rule& rule, std::string_view tag, Chain& chain) {
   if (const std::string note = rule.comment(); forward::is_note(tag, note)) {
     chain.ours.emplace(note, rule.handle());
-    if (chain.drops && forward::is_docker_chain(rule.chain()))
+    // Release 0.5.0 returned from this chain.
+    const bool is_outdated = rule.chain() == forward::kDockerPortsChain &&
+                             rules::evaluate_for_all(rule).verdict.kind == VerdictKind::leave_chain;
+    if (is_outdated || (chain.drops && forward::is_docker_chain(rule.chain())))
       chain.misplaced.insert(rule.handle());
     return;
   }
@@ -111,9 +114,9 @@ class RuleWriter : private nft::TableWriter {
     out_.text(NFTA_RULE_CHAIN, chain);
     const bool drops = accepted_.way == forward::Way::to_other_bridges;
     out_.nest(NFTA_RULE_EXPRESSIONS, [&] {
-      if (drops || accepted_.way == forward::Way::to_overlay_bridges) {
+      if (drops) {
         meta_load(NFT_META_OIFNAME, nft::kReg);
-        compare(drops ? NFT_CMP_NEQ : NFT_CMP_EQ, kDockerPrefix);
+        compare(NFT_CMP_NEQ, kDockerPrefix);
       }
       if (forward::is_input(accepted_.way)) {
         match_input(as_iptables);
@@ -124,7 +127,8 @@ class RuleWriter : private nft::TableWriter {
       }
       if (as_iptables) match_comment(note);
       expression("counter", [] {});
-      end(drops ? NF_DROP : forward::is_docker_chain(chain) ? NFT_RETURN : NF_ACCEPT);
+      // After a return from DOCKER, Docker 28 would drop VIP connections if "icc" is false.
+      end(drops ? NF_DROP : chain == forward::kDockerIsolationChain ? NFT_RETURN : NF_ACCEPT);
     });
     if (as_iptables && accepted_.way == forward::Way::tunnel) {
       // The kernel accepts the udp match only in a rule that declares the protocol.
@@ -157,12 +161,12 @@ class RuleWriter : private nft::TableWriter {
     });
   }
 
-  bool by_source() const { return accepted_.way != forward::Way::to_vips && !by_reply(); }
-  /// The source of the replies is the destination after DNAT, which covers host ports.
-  bool by_reply() const {
-    return accepted_.way == forward::Way::to_containers ||
-           accepted_.way == forward::Way::to_host_ports;
+  bool by_source() const {
+    return accepted_.way == forward::Way::from_containers ||
+           accepted_.way == forward::Way::to_other_bridges;
   }
+  /// The source of the replies is the destination after DNAT, which covers host ports.
+  bool by_reply() const { return accepted_.way == forward::Way::to_containers; }
 
   /// -i mu+ -s PREFIX, or -d ADDRESS -p udp --dport PORT. The interface keeps other hosts from
   /// passing with a forged source address.
@@ -224,7 +228,8 @@ class RuleWriter : private nft::TableWriter {
     if (accepted_.way >= forward::Way::to_published_ports) {  // [!] --ctstate DNAT
       info.match_flags |= XT_CONNTRACK_STATE;
       info.state_mask = XT_CONNTRACK_STATE_DNAT;
-      if (accepted_.way == forward::Way::to_other_bridges) info.invert_flags = XT_CONNTRACK_STATE;
+      info.invert_flags = accepted_.way == forward::Way::to_other_bridges ? XT_CONNTRACK_STATE
+                                                                          : XT_CONNTRACK_ORIGDST;
     }
     match("conntrack", 3, info);
   }

@@ -188,7 +188,7 @@ Table docker_table(bool policy_drops, const std::string& first_jump) {
                              {"DOCKER-ISOLATION-STAGE-2", dropping}});
 }
 
-TEST_CASE("Docker's chains exempt only VIPs and the overlay, and DOCKER-USER gets no rule") {
+TEST_CASE("Docker's chains get exemptions, and DOCKER-USER gets no rule") {
   auto acceptance = accept(kV4, {}, {});
   accept_containers({.ranges = {*Prefix::parse("9.0.0.0/8")}}, acceptance);
   using Ways = std::map<std::string, std::vector<Way>>;
@@ -205,8 +205,7 @@ TEST_CASE("Docker's chains exempt only VIPs and the overlay, and DOCKER-USER get
   Ways expected{
       {"FORWARD", {Way::to_vips, Way::to_containers, Way::from_containers}},
       {"DOCKER", {Way::to_vips}},
-      {"DOCKER-ISOLATION-STAGE-2",
-       {Way::to_vips, Way::to_overlay_bridges, Way::to_published_ports, Way::to_host_ports}}};
+      {"DOCKER-ISOLATION-STAGE-2", {Way::to_vips, Way::to_containers, Way::to_published_ports}}};
   CHECK(added(docker_table(true, "DOCKER-FORWARD")) == expected);
   CHECK(added(docker_table(false, "DOCKER")) == expected);
   expected["DOCKER"].push_back(Way::to_other_bridges);
@@ -219,6 +218,7 @@ TEST_CASE("rules leave DOCKER-USER, and misplaced rules are inserted again") {
   std::uint64_t handle = 1;
   for (auto& entry : table.chains) entry.second.ours = {{note, ++handle}};
   table.chains["FORWARD"].misplaced = {handle};
+  table.chains[kDockerIsolationChain].ours.emplace("muster: from containers to published ports", 1);
   const auto edits = plan({table}, accept(kV4, {}, {}), "muster").edits;
   REQUIRE(edits.size() == 2);
   CHECK(edits[0].chain == "DOCKER-USER");
