@@ -150,7 +150,8 @@ asio::awaitable<void> SelfTestModule::watch_traffic(CheckRun& run) {
 self_test::TrafficPlan SelfTestModule::plan_traffic() {
   const Config& config = runtime_.config;
   if (!config.self_test.enabled) return {};
-  self_test::TrafficPlan plan{.outside_clients = config.lb.outside,
+  self_test::TrafficPlan plan{.has_forward_accept = config.lb.forward_accept,
+                              .outside_clients = config.lb.outside,
                               .docker_dns = config.docker.dns_address};
   for (const ContainerNetwork& network : config.networks.all) {
     plan.overlay_ranges.push_back(network.subnet);

@@ -72,8 +72,9 @@ class Explainer {
         is_docker && client.address.is_v4() && !is_in_any(plan_.outside_clients, client.address);
     const std::size_t step = (backends.size() + kMaxExplainedBackends - 1) / kMaxExplainedBackends;
     for (std::size_t i = 0; i < backends.size(); i += step) {
-      auto obstacle = finder_.find({to.protocol, client.address, to.endpoint, backends[i],
-                                    client.port, client.link, plan_.uses_ipvs, needs_source_nat});
+      auto obstacle =
+          finder_.find({to.protocol, client.address, to.endpoint, backends[i], client.port,
+                        client.link, plan_.uses_ipvs, needs_source_nat, plan_.has_forward_accept});
       if (obstacle) return obstacle;
     }
     return std::nullopt;

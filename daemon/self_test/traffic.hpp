@@ -16,6 +16,7 @@ namespace muster::daemon::self_test {
 
 struct TrafficPlan {
   bool uses_ipvs = false;
+  bool has_forward_accept = false;
   std::map<Vip, lb::Balancer::VipTargets> vips = {};  // a sample, and those of the failed flows
   std::vector<IpAddress> sources = {};                // this node's address in each family
   std::vector<Prefix> vip_ranges = {};

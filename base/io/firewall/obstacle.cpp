@@ -18,7 +18,15 @@ struct Hop {
   std::string out;
 };
 
-Obstacle find_chain(Ruleset& rules, Packet packet, const std::vector<Hop>& hops) {
+std::string fix_for(const Connection& connection, const ChainName& chain, std::uint32_t hook) {
+  std::string fix = "exempt this traffic in that chain";
+  if (hook != NF_INET_FORWARD || chain.chain == kDockerUserChain) return fix;
+  return connection.has_forward_accept ? fix + ", or in a chain that it calls"
+                                       : "set lb.forward_accept = true, or " + fix;
+}
+
+Obstacle find_chain(Ruleset& rules, const Connection& connection, Packet packet,
+                    const std::vector<Hop>& hops) {
   for (const Hop& hop : hops) {
     packet.in = hop.in;
     packet.out = hop.out;
@@ -26,8 +34,7 @@ Obstacle find_chain(Ruleset& rules, Packet packet, const std::vector<Hop>& hops)
     if (chains.empty()) continue;
     return "firewall chain " + chains.front().to_string() +
            (packet.is_response ? " blocks the responses; " : " blocks them; ") +
-           (hop.hook == NF_INET_FORWARD ? "set lb.forward_accept = true, or " : "") +
-           "exempt this traffic in that chain";
+           fix_for(connection, chains.front(), hop.hook);
   }
   return std::nullopt;
 }
@@ -48,7 +55,8 @@ std::vector<Hop> request_hops(const Connection& connection, const std::string& f
 }
 
 /// `arrival` is the response's destination before conntrack reverses a translation of the source.
-Obstacle check_response(Ruleset& rules, const Packet& request, const IpAddress& arrival) {
+Obstacle check_response(Ruleset& rules, const Connection& connection, const Packet& request,
+                        const IpAddress& arrival) {
   Packet response = request;
   response.source = request.destination;
   response.source_port = *request.port;
@@ -57,12 +65,13 @@ Obstacle check_response(Ruleset& rules, const Packet& request, const IpAddress& 
   response.is_response = true;
   const std::string client_link = request.in.empty() ? "lo" : request.in;
   if (request.out == "lo")
-    return find_chain(rules, response, {{NF_INET_LOCAL_OUT, "", client_link}});
-  if (auto found = find_chain(rules, response, {{NF_INET_PRE_ROUTING, request.out, ""}}))
+    return find_chain(rules, connection, response, {{NF_INET_LOCAL_OUT, "", client_link}});
+  if (auto found =
+          find_chain(rules, connection, response, {{NF_INET_PRE_ROUTING, request.out, ""}}))
     return found;
   response.destination = request.source;
   const std::uint32_t hook = request.in.empty() ? NF_INET_LOCAL_IN : NF_INET_FORWARD;
-  return find_chain(rules, response, {{hook, request.out, request.in}});
+  return find_chain(rules, connection, response, {{hook, request.out, request.in}});
 }
 
 }  // namespace
@@ -110,7 +119,8 @@ std::optional<std::string> ObstacleFinder::find(const Connection& connection) {
       setting && is_forwarded) {
     return "IP forwarding is disabled; run `sysctl -w " + *setting + "=1`";
   }
-  if (auto found = find_chain(rules, packet, request_hops(connection, first->link, packet.out))) {
+  if (auto found = find_chain(rules, connection, packet,
+                              request_hops(connection, first->link, packet.out))) {
     return found;
   }
   // A UDP request may have no response.
@@ -120,7 +130,7 @@ std::optional<std::string> ObstacleFinder::find(const Connection& connection) {
   if (leaves_host && connection.needs_source_nat && !is_masqueraded) {
     return "no rule masquerades the containers on " + in + "; " + kMasqueradingFix;
   }
-  return check_response(rules, packet,
+  return check_response(rules, connection, packet,
                         is_masqueraded ? last->source.value_or(packet.source) : packet.source);
 }
 

@@ -14,9 +14,10 @@ struct Connection {
   Endpoint destination;
   Endpoint backend;  // equals `destination` unless that is a VIP
   std::optional<Port> client_port = {};
-  std::string client_link = {};   // empty for a process on this host
-  bool uses_ipvs = false;         // IPVS takes a container's packet in the input hook
-  bool needs_source_nat = false;  // other hosts have no route to the client
+  std::string client_link = {};     // empty for a process on this host
+  bool uses_ipvs = false;           // IPVS takes a container's packet in the input hook
+  bool needs_source_nat = false;    // other hosts have no route to the client
+  bool has_forward_accept = false;  // lb.forward_accept is on, so it is no fix
 };
 
 /// The fix for a bridge without masquerading.

@@ -63,6 +63,12 @@ class Ruleset::Trace {
     return cached->second;
   }
 
+  /// Returns true if run() has passed the packet to this chain, which certainly drops it.
+  bool was_dropped_in(const std::string& chain) const {
+    const auto found = outcomes_.find(chain);
+    return found != outcomes_.end() && !found->second.may_accept && !found->second.may_return;
+  }
+
  private:
   /// Leaves no entry for any chain if it fails, so that each of them may accept.
   void load_rules() {
@@ -200,7 +206,9 @@ std::vector<ChainName> Ruleset::blocking_chains(const Packet& packet, std::uint3
                   Trace::Harmful{needs_conntrack, is_nat}};
       const Trace::Outcome outcome = trace.run(name);
       if (outcome.may_accept || (outcome.may_return && !chain.policy_drops)) continue;
-      blocking.push_back({family_name(key.first), key.second, name, is_nat});
+      blocking.push_back({family_name(key.first), key.second,
+                          trace.was_dropped_in(kDockerUserChain) ? kDockerUserChain : name,
+                          is_nat});
     }
   }
   return blocking;

@@ -12,6 +12,9 @@
 /// a prediction: use it as advice, or to explain a failure that was observed.
 namespace muster::firewall {
 
+/// Has the operator's rules on a host with Docker. `lb.forward_accept` does not override them.
+inline constexpr const char* kDockerUserChain = "DOCKER-USER";
+
 struct ChainName {
   std::string family;  // ip, ip6 or inet
   std::string table;
@@ -30,7 +33,8 @@ class Ruleset {
 
   /// Returns the base chains on `hook` (NF_INET_*) that certainly drop the packet, or translate its
   /// destination. For a packet with `before_dnat`, it also returns those that hide it from
-  /// conntrack. A chain in which any rule might accept the packet is not included.
+  /// conntrack. A chain in which any rule might accept the packet is not included. If
+  /// DOCKER-USER drops the packet, it is returned instead of its base chain.
   std::vector<ChainName> blocking_chains(const Packet& packet, std::uint32_t hook);
   /// Returns true if a rule may translate the packet's source, or explicitly exempts the packet.
   bool may_translate_source(const Packet& packet);

@@ -118,10 +118,13 @@ std::vector<PathProblem> check_firewall(const std::vector<RequiredFlow>& flows,
   std::vector<PathProblem> problems;
   problems.reserve(by_chain.size());
   for (const auto& [chain, dropped] : by_chain) {
+    std::string remedy = "run: " + join(dropped.commands, " && ");
+    if (suggest_forward_accept) remedy.insert(0, "set lb.forward_accept = true, or ");
+    // An accept rule would bypass the operator's other rules and Docker's isolation.
+    if (chain.chain == firewall::kDockerUserChain)
+      remedy = "exempt this traffic in that chain, with the target RETURN";
     problems.push_back(
-        {"firewall chain " + chain.to_string() + " drops " + join(dropped.flows, " and "),
-         std::string{suggest_forward_accept ? "set lb.forward_accept = true, or " : ""} +
-             "run: " + join(dropped.commands, " && ")});
+        {"firewall chain " + chain.to_string() + " drops " + join(dropped.flows, " and "), remedy});
   }
   return problems;
 }
