@@ -250,18 +250,43 @@ Result<DockerSettings, std::string> read_settings(const SetupPlan& plan,
   return settings;
 }
 
+bool protects_docker_containers(const config::Config& config) {
+  return config.policy.mode == "enforce" &&
+         std::ranges::any_of(config.networks.all, &ContainerNetwork::docker);
+}
+
+/// Reverts plan_docker_proxy(). A value that the operator has set stays.
+PlanStep plan_proxy_restoration(const DockerEngine& engine, const DockerSettings& settings,
+                                SetupPlan& plan) {
+  const auto installed = read_settings(plan, engine.record_file());
+  if (!installed) return installed.error();
+  if (!installed->userland_proxy || settings.userland_proxy != false) return {};
+  const auto original = read_settings(plan, engine.backup_file());
+  if (!original) return original.error();
+  // The proxy was on when the installation turned it off, even if the older backup has it off.
+  const auto value = original->userland_proxy ? std::optional{true} : std::nullopt;
+  const std::filesystem::path& path = engine.settings_file;
+  plan.write(engine.record_file(), with_docker_proxy(plan.read(engine.record_file()), {}), path);
+  plan.write(path, with_docker_proxy(plan.read(path), value), path);
+  plan.describe(path,
+                "restore \"userland-proxy\", because no Docker network enforces network policy");
+  plan.restarts_docker = true;
+  return {};
+}
+
 PlanStep plan_installation(const config::Config& config, const DockerEngine& engine,
                            SetupPlan& plan) {
   const auto settings = read_settings(plan, engine.settings_file);
   if (!settings) return settings.error();
-  if (config.policy.mode != "off") {
-    if (auto done = plan_docker_proxy(engine, *settings, plan); !done) return done;
-  }
+  PlanStep done = protects_docker_containers(config)
+                      ? plan_docker_proxy(engine, *settings, plan)
+                      : plan_proxy_restoration(engine, *settings, plan);
+  if (!done) return done;
   if (!config.dns.enabled) return plan_muster_config(config, std::nullopt, plan);
   const auto address = choose_dns_address(
       config, engine.bridge.empty() ? settings->bridge : engine.bridge, settings->bip);
   if (!address) return address.error();
-  PlanStep done = check_dns_port(config, *address);
+  done = check_dns_port(config, *address);
   if (done) done = plan_muster_config(config, *address, plan);
   return done ? plan_docker_dns(config, engine, *settings, *address, plan) : done;
 }
