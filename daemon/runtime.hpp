@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -15,6 +16,7 @@
 #include "daemon/host_checks.hpp"
 #include "daemon/module.hpp"
 #include "daemon/version.hpp"
+#include "host/docker_ports.hpp"
 #include "metrics/exposition.hpp"
 
 namespace muster::daemon {
@@ -42,6 +44,8 @@ struct Runtime {
   Config config;  // a reload updates it in place
   prometheus::Registry registry;
   metrics::Exposition exposition{registry, {kVersion, kRevision}};
+  /// DockerModule writes it. After a failed read of the kernel, the previous ports stay.
+  host::DockerPortsCell docker_ports{std::make_shared<const std::vector<host::DockerPort>>()};
   asio::io_context context{1};       // the control thread
   NamedPool workers{"parser", 2};    // parse large documents; more threads would only add memory
   NamedPool responses{"responses"};  // builds HTTP responses, which must not wait for parsing

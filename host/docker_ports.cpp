@@ -100,10 +100,4 @@ lb::PublishedPorts published_ports(const std::vector<DockerPort>& ports, bool cr
   return published;
 }
 
-lb::PublishedPorts read_published_ports(bool crosses_bridges) {
-  auto socket = netlink::Socket::open(NETLINK_NETFILTER);
-  const auto ports = socket ? read_docker_ports(*socket) : socket.error();
-  return ports ? published_ports(*ports, crosses_bridges) : lb::PublishedPorts{};
-}
-
 }  // namespace muster::host

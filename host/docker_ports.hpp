@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "base/io/netlink.hpp"
+#include "base/io/snapshot.hpp"
 #include "base/result.hpp"
 #include "lb/core/published_ports.hpp"
 
@@ -15,6 +16,8 @@ struct DockerPort {
   bool has_proxy = false;  // Docker's userland proxy also serves the port
 };
 
+using DockerPortsCell = SnapshotCell<std::vector<DockerPort>>;
+
 /// Decodes the chain `nat DOCKER` of iptables-nft. The rules of iptables-legacy are not visible.
 /// `socket` is a netfilter socket. Errors are the kernel's.
 Result<std::vector<DockerPort>> read_docker_ports(netlink::Socket& socket);
@@ -23,8 +26,5 @@ Result<std::vector<DockerPort>> read_docker_ports(netlink::Socket& socket);
 /// `crosses_bridges`, it omits the ports that have a proxy, because Docker's firewall lets clients
 /// on other bridges reach only the proxy.
 lb::PublishedPorts published_ports(const std::vector<DockerPort>& ports, bool crosses_bridges);
-
-/// Combines the two functions above. Returns nothing if the rules are unreadable.
-lb::PublishedPorts read_published_ports(bool crosses_bridges);
 
 }  // namespace muster::host

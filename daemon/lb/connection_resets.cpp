@@ -13,7 +13,6 @@
 #include "base/io/worker.hpp"
 #include "base/task_identity.hpp"
 #include "base/time.hpp"
-#include "host/docker_ports.hpp"
 #include "lb/core/superseded.hpp"
 #include "lb/io/kernel/tcp_reset.hpp"
 
@@ -40,13 +39,13 @@ bool is_active(const std::shared_ptr<const Task>& task) {
 }
 
 lb::TcpResets reset_superseded(const std::vector<cluster::StoredTask::Ptr>& tasks,
-                               const std::vector<Task>& replaced, bool delete_flows) {
+                               const std::vector<Task>& replaced,
+                               const lb::PublishedPorts& published, bool delete_flows) {
   const std::vector<IpAddress> node = local_addresses();
   lb::SupersededEndpoints superseded{node};
   for (const auto& task : tasks) superseded.add(task->task());
   for (const Task& task : replaced) superseded.add(task);
   std::set<Endpoint> endpoints = superseded.endpoints();
-  const lb::PublishedPorts published = host::read_published_ports(true);
   for (const Endpoint& endpoint : superseded.endpoints()) {
     const auto container = lb::find_container(published, Protocol::tcp, endpoint);
     if (container && std::ranges::count(node, endpoint.address) > 0) endpoints.insert(*container);
@@ -129,9 +128,9 @@ boost::asio::awaitable<void> ConnectionResets::run() {
 }
 
 boost::asio::awaitable<void> ConnectionResets::sweep(bool delete_flows) {
-  auto work = [tasks = view_.list(), replaced = replaced_, delete_flows] {
-    return reset_superseded(tasks, replaced, delete_flows);
-  };
+  auto work = [tasks = view_.list(), replaced = replaced_,
+               published = host::published_ports(docker_ports_.get(), true),
+               delete_flows] { return reset_superseded(tasks, replaced, published, delete_flows); };
   auto working = on_worker<lb::TcpResets>(pool_, std::move(work));
   const lb::TcpResets resets = co_await std::move(working);
   if (resets.sockets + resets.flows > 0) {

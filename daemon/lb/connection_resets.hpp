@@ -13,6 +13,7 @@
 #include "base/cluster_delta.hpp"
 #include "base/io/log_once.hpp"
 #include "cluster/core/table.hpp"
+#include "host/docker_ports.hpp"
 
 namespace muster::daemon {
 
@@ -22,10 +23,10 @@ namespace muster::daemon {
 /// until the kernel is updated and their DNS caches expire. Control thread only.
 class ConnectionResets {
  public:
-  /// The sweeps run on `pool`. `view` and `pool` must outlive this object.
+  /// The sweeps run on `pool`. `pool`, `view` and `docker_ports` must outlive this object.
   ConnectionResets(const boost::asio::any_io_executor& control, boost::asio::thread_pool& pool,
-                   const cluster::Table& view)
-      : pool_{pool}, view_{view}, timer_{control} {}
+                   const cluster::Table& view, host::DockerPortsCell& docker_ports)
+      : pool_{pool}, view_{view}, docker_ports_{docker_ports}, timer_{control} {}
 
   /// Restarts the sweeps if `delta` supersedes a task.
   void record(const ClusterDelta& delta);
@@ -42,6 +43,7 @@ class ConnectionResets {
 
   boost::asio::thread_pool& pool_;
   const cluster::Table& view_;
+  host::DockerPortsCell::Reader docker_ports_;
   boost::asio::steady_timer timer_;
   std::set<TaskKey> superseded_;
   std::set<TaskKey> singles_;  // the tasks with MUSTER_SINGLE, up to a second ago

@@ -50,7 +50,7 @@ LbModule::LbModule(Runtime& runtime, ClusterState& state, GossipModule& gossip,
                if (running_) balancer_->set_reserved(std::move(reserved));
              }},
       balancer_{make_balancer()},
-      resets_{runtime.control(), runtime.conntrack, state.view()},
+      resets_{runtime.control(), runtime.conntrack, state.view(), runtime.docker_ports},
       api_{state, balancer_.get()} {}
 
 std::unique_ptr<lb::Balancer> LbModule::make_balancer() {

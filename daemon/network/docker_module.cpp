@@ -25,7 +25,7 @@ constexpr Duration kDockerInspectInterval{5'000};
 }  // namespace
 
 bool DockerModule::follow_published_ports() {
-  if (!lb_.is_running()) return true;
+  if (!lb_.is_running() && runtime_.config.policy.mode == "off") return true;
   if (!netfilter_) {
     auto opened = netlink::Socket::open(NETLINK_NETFILTER);
     if (!opened) return false;
@@ -39,6 +39,8 @@ bool DockerModule::follow_published_ports() {
     return false;
   }
   generation_ = generation;
+  runtime_.docker_ports.show(std::make_shared<const std::vector<host::DockerPort>>(*ports));
+  if (!lb_.is_running()) return true;
   has_published_ports_ = !ports->empty();
   lb_.running_balancer()->set_published_ports(
       host::published_ports(*ports, runtime_.config.lb.forward_accept));

@@ -23,8 +23,9 @@ class DockerModule final : public Module {
   DockerModule(Runtime& runtime, LbModule& lb, const NetworkModule& network, DnsModule& dns)
       : runtime_{runtime}, lb_{lb}, network_{network}, dns_{dns} {}
 
-  /// Passes changed ports to the load balancer. The first call must precede the first VIP, so that
-  /// a restart of the daemon changes no backend. Returns false if the ports cannot be read.
+  /// Passes changed ports to the load balancer and to Runtime::docker_ports. The first call must
+  /// precede the first VIP, so that a restart of the daemon changes no backend. Returns false if
+  /// the ports cannot be read.
   bool follow_published_ports();
   void start(TaskGroup& tasks) override { tasks_ = &tasks; }
   /// Starts the loops once Docker appears, so that other hosts do not pay for them.

@@ -63,14 +63,11 @@ void add_node(std::vector<IpAddress> addresses, network::NodeAddresses& nodes) {
 }
 
 /// Returns the ports that Docker publishes to other hosts and to containers.
-std::vector<host::DockerPort> find_docker_ports(const network::NodeFile& node) {
-  if (network::docker_subnets(node, Family::v4).empty()) return {};
-  auto socket = netlink::Socket::open(NETLINK_NETFILTER);
-  auto ports = socket ? host::read_docker_ports(*socket) : socket.error();
-  if (!ports) return {};
-  std::erase_if(*ports,
+std::vector<host::DockerPort> exposed_docker_ports(host::DockerPortsCell& cell) {
+  std::vector<host::DockerPort> ports = host::DockerPortsCell::Reader{cell}.get();
+  std::erase_if(ports,
                 [](const auto& one) { return one.published.endpoint.address.is_loopback(); });
-  return *std::move(ports);
+  return ports;
 }
 
 }  // namespace
@@ -309,7 +306,7 @@ void PolicyModule::on_report(const network::PolicyEnforcer::Report& report) {
     log_once_.warn("policy: restored the rules that another process had changed or flushed");
   }
   local_->containers = report.containers;
-  local_->docker_ports = find_docker_ports(local_->settings.node);
+  local_->docker_ports = exposed_docker_ports(runtime_.docker_ports);
   local_->filters_bridges = ::access("/proc/sys/net/bridge", F_OK) == 0;
   for (const auto& [denial, packets] : report.denials) {
     const auto row = local_->describe(denial);

@@ -261,11 +261,11 @@ Reply connections_reply(const QueryModule::Dependencies& modules,
 }  // namespace
 
 void add_connections_route(Router& router, const QueryModule::Dependencies& modules) {
-  const auto reader =
-      std::make_shared<lb::ConnectionReader>(modules.runtime.control(), modules.runtime.conntrack,
-                                             [accepts = modules.runtime.config.lb.forward_accept] {
-                                               return host::read_published_ports(accepts);
-                                             });
+  const auto reader = std::make_shared<lb::ConnectionReader>(
+      modules.runtime.control(), modules.runtime.conntrack,
+      [&ports = modules.runtime.docker_ports, accepts = modules.runtime.config.lb.forward_accept] {
+        return host::published_ports(host::DockerPortsCell::Reader{ports}.get(), accepts);
+      });
   modules.gossip.queries().add(kConnectionsTopic, [reader](const std::string& argument,
                                                            const ClusterQueries::Respond& respond) {
     reader->read([argument, respond](const lb::OpenConnections& open) {
