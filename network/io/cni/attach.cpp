@@ -102,6 +102,34 @@ Result<void, Error> check_host_port(const HostPort& port, const AttachmentId& ca
                "host port " + to_string(port) + " is in use by a process on this node"};
 }
 
+bool host_ports_overlap(const HostPort& a, const HostPort& b) {
+  if (a.port != b.port || a.protocol != b.protocol) return false;
+  if (a.address && b.address) return a.address == b.address;
+  return (a.applies_to(Family::v4) && b.applies_to(Family::v4)) ||
+         (a.applies_to(Family::v6) && b.applies_to(Family::v6));
+}
+
+/// Waits a limited time for the exit of the containers that have one of the host ports. Mesos
+/// offers a port about a second before it calls DEL. This precedes the new container's file, so
+/// that a concurrent repair of the rules cannot take the port from a container that stays.
+void wait_for_host_ports(const AttachmentId& call, const Config& config, netlink::Socket& routes) {
+  constexpr std::chrono::seconds kMaxWait{3};
+  constexpr std::chrono::milliseconds kPause{20};
+  if (config.ports.empty()) return;
+  const auto directory = StateDirectory::open(config.directory);
+  if (!directory) return;
+  const auto deadline = std::chrono::steady_clock::now() + kMaxWait;
+  for (const ContainerFile& file : directory->containers()) {
+    const auto shared = std::ranges::find_first_of(file.ports, config.ports, host_ports_overlap);
+    if (shared == file.ports.end() || file.container == call.container) continue;
+    while (std::chrono::steady_clock::now() < deadline) {
+      const auto link = rtnl::find_link(routes, container_interface(file.address));
+      if (!link || !*link) break;
+      std::this_thread::sleep_for(kPause);
+    }
+  }
+}
+
 /// Clusterd's Docker executor calls the plugin for containers that Docker has attached. After an
 /// error, it reports Docker's addresses. After a result, it would omit Docker's IPv6 address.
 Result<void, Error> reject_docker_container(netlink::Socket& inside, const NodeNetwork& network) {
@@ -385,6 +413,9 @@ class AttachOperation {
 }  // namespace
 
 Result<Attachment, Error> attach(const AttachmentId& call, const Config& config) {
+  auto routes = netlink::Socket::open(NETLINK_ROUTE);
+  if (!routes) return failure(Code::io, "netlink", routes.error());
+  wait_for_host_ports(call, config, *routes);  // first, because the node file may change meanwhile
   auto state = load_node_state(config);
   if (!state) return state.error();
   const auto sandbox = Sandbox::open(call.sandbox);
@@ -395,8 +426,6 @@ Result<Attachment, Error> attach(const AttachmentId& call, const Config& config)
   for (const HostPort& port : config.ports) {
     if (auto usable = check_host_port(port, call, config, *state); !usable) return usable.error();
   }
-  auto routes = netlink::Socket::open(NETLINK_ROUTE);
-  if (!routes) return failure(Code::io, "netlink", routes.error());
   auto rules = Rules::open();
   if (!rules) return failure(Code::io, "netlink", rules.error());
   return AttachOperation{call, config, *state, std::move(*routes), std::move(*rules)}.run(*sandbox);

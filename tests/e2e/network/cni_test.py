@@ -3,6 +3,7 @@
 import os
 import select
 import socket
+import subprocess
 
 import pytest
 
@@ -161,8 +162,22 @@ def test_host_port_is_reachable_from_the_node(node, outside, pair):
     assert connect(node, NODE, 8080, pair[0]).source == NODE
 
 
-def test_host_port_of_another_container_is_refused(node, pair):
+def test_host_port_of_another_container_is_refused(node, outside, pair):
     assert_refused(node.plugin, node.container(), "8080/tcp", pair[0].address, ports=[(8080, 80, "tcp")])
+    assert connect(outside, NODE, 8080, pair[0])
+
+
+def test_replacement_gets_the_host_port_if_its_add_precedes_the_del(node, outside):
+    ports = [(8082, 80, "tcp"), (8082, 80, "udp")]
+    old, replacement = attach(node, ports), node.container()
+    with node.plugin.start("ADD", replacement, ports) as adding:
+        with pytest.raises(subprocess.TimeoutExpired):
+            adding.wait(1)  # Mesos calls DEL about this much later
+        assert connect(outside, NODE, 8082, old)
+        node.plugin.succeed("DEL", old, ports)
+        assert adding.wait(LIMIT) == 0, adding.stdout.read()
+    assert connect(outside, NODE, 8082, replacement)
+    detach_all(node, replacement)
 
 
 def test_host_port_is_refused_only_while_a_process_listens_on_it(node):
