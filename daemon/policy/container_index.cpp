@@ -10,8 +10,32 @@
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
 #include "daemon/policy/task_policy.hpp"
+#include "network/core/addresses.hpp"
 
 namespace muster::daemon {
+namespace {
+
+/// Also covers the subnets of other nodes.
+bool is_docker_address(const network::NodeNetwork& network, const IpAddress& address) {
+  constexpr std::uint32_t kUpperHalf = 1U << (31U - kNodeSubnetLength);
+  return network.docker && (network::v4_to_number(network::embedded_v4(address)) & kUpperHalf) != 0;
+}
+
+/// Removes the tasks that are being killed and whose address Docker has given to a later task.
+/// Their containers have exited. The latest task stays, because its container may still be
+/// stopping.
+void drop_exited_docker_tasks(std::vector<const Task*>& tasks) {
+  const Task* latest = nullptr;
+  for (const Task* task : tasks) {
+    if (!task->host_down) latest = task;
+  }
+  if (latest == nullptr) return;
+  std::erase_if(tasks, [latest](const Task* task) {
+    return task != latest && task->state == TaskState::killing && !is_pod_task(task->id);
+  });
+}
+
+}  // namespace
 
 bool ContainerIndex::is_local(const Task& task) const {
   return std::ranges::any_of(task.agent_addresses, [this](const IpAddress& address) {
@@ -32,6 +56,7 @@ void ContainerIndex::add(const IpAddress& address, const network::NodeNetwork& n
   const auto [first, last] = tasks_.equal_range(address);
   for (auto entry = first; entry != last; ++entry) tasks.push_back(entry->second.get());
   if (tasks.empty()) return;
+  if (is_docker_address(network, address)) drop_exited_docker_tasks(tasks);
   // After a reboot, the tasks from before it are marked `host_down` until Mesos removes them.
   std::ranges::sort(tasks, {}, [](const Task* one) { return std::tie(one->host_down, one->id); });
   Task task = *tasks.front();
@@ -45,7 +70,7 @@ void ContainerIndex::add(const IpAddress& address, const network::NodeNetwork& n
     if (!combine_tasks(task, *other, network, owners.size() == 1)) container.has_conflict = true;
   }
   if (container.has_conflict) {  // invalid labels close a container
-    task.edge_labels = Shared{Labels{{group_key(""), "-"}, {allow_key(""), ""}}};
+    task.edge_labels = Shared{Labels{{group_key(""), network::kClosedGroup}, {allow_key(""), ""}}};
   }
   const std::string_view scope = label_scope(task, network);
   if (const std::string group{group_of(task, scope)}; network::is_group_name(group)) {
@@ -95,6 +120,20 @@ void ContainerIndex::remove(const IpAddress& address) {
   ignored_.erase(address);
 }
 
+/// Removes the task if it is null.
+void ContainerIndex::store(const IpAddress& address, const TaskKey& key,
+                           std::shared_ptr<const Task> task) {
+  const auto [first, last] = tasks_.equal_range(address);
+  auto position =
+      std::find_if(first, last, [&key](const auto& one) { return key_of(*one.second) == key; });
+  if (position != last) {
+    position = tasks_.erase(position);
+  } else if (task != nullptr && task->state == TaskState::killing) {
+    position = first;  // a snapshot has no order, and such a task is most likely the older one
+  }
+  if (task != nullptr) tasks_.emplace_hint(position, address, std::move(task));
+}
+
 void ContainerIndex::apply(const Change<Task>& change, TimePoint now,
                            network::MembershipChanges& changes) {
   const TaskKey key = key_of(change.after ? *change.after : *change.before);
@@ -108,13 +147,8 @@ void ContainerIndex::apply(const Change<Task>& change, TimePoint now,
     if (network == nullptr) continue;
     const auto old_group = membership_at(address);
     const auto old_remote = remote_at(address);
-    const auto [first, last] = tasks_.equal_range(address);
-    const auto old =
-        std::find_if(first, last, [&key](const auto& one) { return key_of(*one.second) == key; });
-    if (old != last) tasks_.erase(old);
-    if (runs && std::ranges::count(change.after->addresses, address) > 0) {
-      tasks_.emplace(address, change.after);
-    }
+    const bool has_address = runs && std::ranges::count(change.after->addresses, address) > 0;
+    store(address, key, has_address ? change.after : nullptr);
     remove(address);
     add(address, *network);
     const auto group = membership_at(address);
@@ -133,6 +167,16 @@ void ContainerIndex::apply(const Change<Task>& change, TimePoint now,
 const ContainerIndex::Container* ContainerIndex::find(const IpAddress& address) const {
   const auto found = containers_.find(address);
   return found == containers_.end() ? nullptr : &found->second;
+}
+
+std::vector<const Task*> ContainerIndex::running_tasks(const IpAddress& address) const {
+  std::vector<const Task*> tasks;
+  const auto [first, last] = tasks_.equal_range(address);
+  for (auto entry = first; entry != last; ++entry) {
+    const Task& task = *entry->second;
+    if (task.state == TaskState::running && !task.host_down) tasks.push_back(&task);
+  }
+  return tasks;
 }
 
 /// Returns nothing if the group is in doubt. Other nodes then drop the container's packets instead

@@ -43,6 +43,8 @@ class ContainerIndex {
 
   /// Returns null if no task has the address.
   const Container* find(const IpAddress& address) const;
+  /// Returns the running tasks at the address whose hosts are up. apply() invalidates them.
+  std::vector<const Task*> running_tasks(const IpAddress& address) const;
   network::Memberships remote_members() const;
   network::RemoteContainers protected_remote_containers() const;
   /// Returns the changes of protected_remote_containers() since the last call.
@@ -59,6 +61,7 @@ class ContainerIndex {
   std::optional<network::RemoteContainer> remote_at(const IpAddress& address) const;
   std::optional<std::string> membership_at(const IpAddress& address) const;
   std::string owner_of(const Task& task, const IpAddress& address) const;
+  void store(const IpAddress& address, const TaskKey& key, std::shared_ptr<const Task> task);
   void add(const IpAddress& address, const network::NodeNetwork& network);
   void add_local(const Task& task, const IpAddress& address, Container& container);
   void remove(const IpAddress& address);
@@ -66,6 +69,7 @@ class ContainerIndex {
   network::NodeFile node_;
   std::set<IpAddress> own_addresses_;
   /// An address has several tasks in a pod, and while the record of its previous task is held.
+  /// They are in the order of their launches, as far as this node has seen it.
   std::multimap<IpAddress, std::shared_ptr<const Task>> tasks_;
   std::map<IpAddress, Container> containers_;
   std::map<std::string, std::size_t> group_sizes_;

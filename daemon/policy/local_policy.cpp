@@ -8,6 +8,7 @@
 #include "base/problems.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
+#include "daemon/policy/closed_containers.hpp"
 #include "daemon/policy/task_policy.hpp"
 #include "network/core/addresses.hpp"
 #include "network/core/docker_containers.hpp"
@@ -34,6 +35,9 @@ network::Caller caller_at(const LocalPolicy& local, const IpAddress& address) {
 std::optional<network::ContainerFile> container_at(const LocalPolicy& local,
                                                    const IpAddress& address) {
   if (const auto* file = local.find_container(address)) return *file;
+  if (local.closed_without_file.contains(address)) {
+    return {{{}, {}, {}, address, {}, {}, {}, network::kClosedGroup}};
+  }
   const network::NodeFile& node = local.settings.node;
   if (!node.policy_default_deny || !network::is_in_own_subnet(node, address) ||
       network::is_plugin_address(node, address) || local.settings.own.contains(address)) {
@@ -98,14 +102,18 @@ std::optional<IpAddress> arriving_source(const LocalPolicy& local, const Verdict
 
 std::string denial_reason(const LocalPolicy& local, const network::Policy& policy,
                           const network::Caller& caller) {
-  if (policy.group.empty()) return "policy.default_deny closes containers without a MUSTER_GROUP";
+  if (policy.group.empty())
+    return "the container has no MUSTER_GROUP, so it is closed by policy.default_deny";
+  const ContainerIndex::Container* const reported = local.index.find(caller.address);
   std::string who = "a caller without a group";
-  if (!caller.group.empty()) {
+  if (caller.group == network::kClosedGroup || (reported != nullptr && reported->has_conflict)) {
+    who = "a closed container";
+  } else if (!caller.group.empty()) {
     who = "group " + caller.group;
   } else if (caller.is_node) {
     who = "node " + caller.address.to_string() + " (@nodes)";
   } else if (network::is_overlay_address(local.settings.node, caller.address) &&
-             local.index.find(caller.address) == nullptr) {
+             reported == nullptr) {
     who = "a container that its node does not know yet";
   }
   return std::string{kGroupLabel} + '=' + policy.group + " and " + std::string{kAllowLabel} +
@@ -138,6 +146,14 @@ bool uses_proxy(const LocalPolicy& local, const IpAddress& source, const Endpoin
   return is_neighbor(local, network::embedded_v4(source), server.address);
 }
 
+/// Returns an empty string if the container's labels are in effect.
+std::string closed_reason(const LocalPolicy& local, const network::ContainerFile& server) {
+  if (server.group.empty() || network::parse_policy(server.group, server.allow)) return {};
+  const auto closed = find_closed_container(local, server.address);
+  return closed ? "the container is closed, because " + closed->cause + "; " + closed->fix
+                : "the address is closed, because its container has exited";
+}
+
 /// Applies the labels of a local container.
 api::PolicyVerdict label_verdict(const LocalPolicy& local, const VerdictRequest& request,
                                  const IpAddress& source, const Endpoint& to,
@@ -156,7 +172,9 @@ api::PolicyVerdict label_verdict(const LocalPolicy& local, const VerdictRequest&
   }
   const char* const rejection = local.enforces(*policy) ? "denied" : "audited";
   const network::Caller caller = caller_at(local, source);
+  const std::string closed = closed_reason(local, server);
   if (is_unidentified(local, request, caller, to, server)) {
+    if (!closed.empty()) return result(rejection, closed);
     if (auto label =
             unidentified_allowed_by(*policy, request.protocol, {to.address, destination.port})) {
       return result("allowed", *std::move(label));
@@ -168,6 +186,10 @@ api::PolicyVerdict label_verdict(const LocalPolicy& local, const VerdictRequest&
   }
   auto label = allowed_by(*policy, local.settings.node.policy_always, caller, request.protocol,
                           destination.port);
+  if (!closed.empty()) {
+    return label ? result("allowed", *label + ", but for other callers " + closed)
+                 : result(rejection, closed);
+  }
   return label ? result("allowed", *std::move(label))
                : result(rejection, denial_reason(local, *policy, caller));
 }
@@ -205,7 +227,7 @@ std::vector<std::string> groups_of(const LocalPolicy& local, const Task& task) {
   return {groups.begin(), groups.end()};
 }
 
-/// Returns why the task's own labels do not have their intended effect, or an empty string.
+/// Returns a message if network labels override the task's own labels, or else an empty string.
 std::string task_label_error(const Task& task) {
   const network::TaskLabels own = task_labels_of(task);
   if (own == network::TaskLabels{}) return {};
@@ -221,7 +243,7 @@ std::string task_label_error(const Task& task) {
     return "has different policy labels on the task and on its network " + in_quotes(network) +
            ", and only the network's apply; remove one pair";
   }
-  return policy ? "" : "denies all other groups because of an " + policy.error();
+  return {};
 }
 
 }  // namespace
@@ -336,7 +358,9 @@ std::vector<api::PolicyVerdict> LocalPolicy::verdicts(const VerdictRequest& requ
 std::vector<std::string> LocalPolicy::unprotected_apps(TimePoint now) const {
   std::set<std::string> messages;
   for (const network::ContainerFile& file : *containers) {
-    if (!is_proxied(*this, file.address) || !policy_of(settings.node, file)) continue;
+    // In mode audit, `muster docker install` leaves the proxy on.
+    if (!enforces({}) || !is_proxied(*this, file.address) || !policy_of(settings.node, file))
+      continue;
     messages.insert("app " + app_id_at(file.address) +
                     " is not protected: Docker's userland proxy exposes its host ports; run `sudo "
                     "muster docker install`, and restart Docker and the app");
@@ -344,13 +368,6 @@ std::vector<std::string> LocalPolicy::unprotected_apps(TimePoint now) const {
   for (const auto& [key, labeled] : index.labeled_local_tasks()) {
     const Task& task = *labeled.task;
     if (now - labeled.since < kContainerListLag) continue;
-    const auto* container = task.addresses.empty() ? nullptr : index.find(task.addresses.front());
-    if (container != nullptr && container->has_conflict) {
-      messages.insert("app " + app_id_of(task) + " is closed, because another task at " +
-                      task.addresses.front().to_string() +
-                      " has conflicting policy labels; give the containers of a pod one "
-                      "MUSTER_GROUP, or kill the task that no longer runs");
-    }
     if (const std::string error = task_label_error(task); !error.empty()) {
       messages.insert("app " + app_id_of(task) + ' ' + error);
     }
@@ -362,7 +379,7 @@ std::vector<std::string> LocalPolicy::unprotected_apps(TimePoint now) const {
     }
     const auto open = std::ranges::find_if(task.addresses, [this](const IpAddress& address) {
       const network::ContainerFile* const file = find_container(address);
-      return file == nullptr || file->group.empty();
+      return file == nullptr ? !closed_without_file.contains(address) : file->group.empty();
     });
     if (open == task.addresses.end() && !task.addresses.empty()) continue;
     const bool has_file = open != task.addresses.end() && find_container(*open) != nullptr;

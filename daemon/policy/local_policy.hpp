@@ -29,6 +29,8 @@ struct LocalPolicy {
   ContainerIndex index;
   std::shared_ptr<const std::vector<network::ContainerFile>> containers =
       std::make_shared<const std::vector<network::ContainerFile>>();
+  network::DockerLinks docker_links = {};
+  std::set<IpAddress> closed_without_file = {};
   std::vector<host::DockerPort> docker_ports = {};  // without those on loopback
   bool filters_bridges = true;                      // the kernel has br_netfilter
 
@@ -50,7 +52,8 @@ struct LocalPolicy {
   /// Returns the verdicts for those destinations that are containers of this node, and for the
   /// blocked egress of a caller on this node.
   std::vector<api::PolicyVerdict> verdicts(const VerdictRequest& request) const;
-  /// Returns a message for each app that has policy labels without their intended effect.
+  /// Returns a message for each app that has policy labels without their intended effect. It omits
+  /// closed containers.
   std::vector<std::string> unprotected_apps(TimePoint now) const;
   /// Returns a message for each allowed group that has no running container.
   std::vector<std::string> unknown_groups() const;

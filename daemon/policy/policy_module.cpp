@@ -15,6 +15,7 @@
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/health/health.hpp"
 #include "daemon/network/network_module.hpp"
+#include "daemon/policy/closed_containers.hpp"
 #include "daemon/policy/policy_api.hpp"
 #include "daemon/policy/policy_settings.hpp"
 #include "daemon/policy/policy_summary.hpp"
@@ -33,6 +34,8 @@ constexpr Duration kPolicyJoinTime{10'000};
 constexpr Duration kPolicyPublisherGrace = cluster::Participant::kStreamGrace + Duration{2'000};
 /// How long a repair or the denial of an unidentified caller remains a problem.
 constexpr Duration kPolicyRepairNotice{60'000};
+/// A replaced Docker container is closed until Mesos reports it, which takes less than this.
+constexpr Duration kClosedTaskDelay{10'000};
 
 /// Returns true if every address has the same network and owner under both node files.
 bool has_same_ranges(const network::NodeFile& a, const network::NodeFile& b) {
@@ -283,6 +286,29 @@ void PolicyModule::poll() {
   }
 }
 
+void PolicyModule::track_closed_containers(TimePoint now) {
+  auto previous = std::exchange(closed_since_, {});
+  for (const ClosedContainer& closed : closed_containers(*local_)) {
+    closed_since_[closed.address] = previous.try_emplace(closed.address, now).first->second;
+  }
+}
+
+std::vector<api::AppFact> PolicyModule::closed_tasks() const {
+  std::vector<api::AppFact> facts;
+  if (!local_ || !local_->enforces({})) return facts;
+  for (const auto& [address, since] : closed_since_) {
+    const auto closed = find_closed_container(*local_, address);
+    if (!closed || Clock::now() - since < kClosedTaskDelay) continue;
+    for (const Task* task : local_->index.running_tasks(address)) {
+      facts.push_back({.app = app_id_of(*task),
+                       .kind = "unserved",
+                       .target = task->id.str(),
+                       .detail = closed->cause + "; " + closed->fix});
+    }
+  }
+  return facts;
+}
+
 void PolicyModule::on_report(const network::PolicyEnforcer::Report& report) {
   if (!local_) return;
   if (packets_ == nullptr) {
@@ -306,6 +332,9 @@ void PolicyModule::on_report(const network::PolicyEnforcer::Report& report) {
     log_once_.warn("policy: restored the rules that another process had changed or flushed");
   }
   local_->containers = report.containers;
+  local_->docker_links = report.docker_links;
+  local_->closed_without_file = report.closed_without_file;
+  track_closed_containers(now);
   local_->docker_ports = exposed_docker_ports(runtime_.docker_ports);
   local_->filters_bridges = ::access("/proc/sys/net/bridge", F_OK) == 0;
   for (const auto& [denial, packets] : report.denials) {
@@ -408,7 +437,8 @@ std::vector<std::string> PolicyModule::problems_while_off() const {
 
 std::vector<std::string> PolicyModule::problems(TimePoint now) const {
   if (!local_) return problems_while_off();
-  std::vector<std::string> found = cluster_problems();
+  std::vector<std::string> found = describe_closed_containers(*local_);
+  for (std::string& text : cluster_problems()) found.push_back(std::move(text));
   for (std::string& text : settings_problems()) found.push_back(std::move(text));
   if (const std::vector<std::string> apps = edge_.apps_denied_by_policy(); !apps.empty()) {
     found.push_back("the ingress cannot reach " + some_of(apps, kMaxListed) +

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "api/diagnosis.hpp"
 #include "base/io/log_once.hpp"
 #include "daemon/policy/denial_log.hpp"
 #include "daemon/policy/local_policy.hpp"
@@ -35,6 +36,8 @@ class PolicyModule final : public Module {
   void apply(const ClusterDelta& delta);
   /// Returns this node's part of /v1/policy.
   api::Policy local_part() const;
+  /// Returns a fact for each running task of this node whose container has been closed for a while.
+  std::vector<api::AppFact> closed_tasks() const;
   bool is_on() const noexcept { return local_.has_value(); }
 
  private:
@@ -48,6 +51,7 @@ class PolicyModule final : public Module {
   bool has_current_state() const;
   bool knows_all_nodes() const;
   void on_report(const network::PolicyEnforcer::Report& report);
+  void track_closed_containers(TimePoint now);
   std::vector<std::string> problems(TimePoint now) const;
   std::vector<std::string> cluster_problems() const;
   std::vector<std::string> settings_problems() const;
@@ -64,6 +68,7 @@ class PolicyModule final : public Module {
   TimePoint publisher_since_{};
   bool confirmed_by_mesos_ = false;              // at any time since the daemon started
   std::map<TaskKey, std::string> labeled_apps_;  // of this node's tasks that have policy labels
+  std::map<IpAddress, TimePoint> closed_since_;
   DenialLog denials_;
   DenialLog local_callers_;
   std::optional<api::PolicyDenial> unidentified_;  // the latest such denial

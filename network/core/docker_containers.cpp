@@ -14,13 +14,6 @@ constexpr const char* kUnknownLink = "eth0";
 /// The `interface` of a task that was reported without a link.
 constexpr const char* kNoLink = "none";
 
-bool may_exist(const ContainerFile& file, const DockerLinks& links) {
-  return !links || std::ranges::any_of(*links, [&file](const DockerLink& link) {
-    if (file.interface != kUnknownLink) return link.name == file.interface;
-    return link.addresses.empty() || std::ranges::count(link.addresses, file.address) > 0;
-  });
-}
-
 /// Returns true if the container has exited, so that its address is free or has a new container.
 bool has_exited(const ContainerFile& file, const DockerLinks& links) {
   if (may_exist(file, links)) return false;
@@ -39,6 +32,17 @@ void add_link(const std::vector<DockerLink>& links, ContainerFile& file) {
 }
 
 }  // namespace
+
+bool may_have_container(const DockerLinks& links, const IpAddress& address) {
+  return !links || std::ranges::any_of(*links, [&address](const DockerLink& link) {
+    return link.addresses.empty() || std::ranges::count(link.addresses, address) > 0;
+  });
+}
+
+bool may_exist(const ContainerFile& file, const DockerLinks& links) {
+  if (file.interface == kUnknownLink) return may_have_container(links, file.address);
+  return !links || std::ranges::count(*links, file.interface, &DockerLink::name) > 0;
+}
 
 std::string docker_bridge_name(std::string_view network) {
   return "d-" + std::string{configured_name(network)};
@@ -90,7 +94,7 @@ std::vector<ContainerFile> docker_containers(const NodeFile& node, const TaskLab
     // The task was reported after its container's exit, and must not claim the next one's link.
     if (file.interface == kUnknownLink && !may_exist(file, links)) file.interface = kNoLink;
     if (!file.group.empty() && has_exited(file, links)) {
-      file.group = "-";  // invalid labels close the address until Mesos reports the change
+      file.group = kClosedGroup;  // until Mesos reports the change
       file.allow.clear();
     }
     if (links) add_link(*links, file);

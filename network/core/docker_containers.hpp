@@ -28,6 +28,11 @@ struct DockerLink {
 /// Has no value if the links are unreadable.
 using DockerLinks = std::optional<std::vector<DockerLink>>;
 
+/// Returns false if no link can have the address.
+bool may_have_container(const DockerLinks& links, const IpAddress& address);
+/// Returns false if the link of an entry of docker_containers() is certainly gone.
+bool may_exist(const ContainerFile& file, const DockerLinks& links);
+
 /// Returns an entry for each task in those subnets, sorted by address. Its `interface` is the name
 /// of its link. An entry of `previous` stays until that link is gone or another task has the
 /// address. `is_current` is as for apply_task_labels().

@@ -277,7 +277,7 @@ void apply_task_labels(const TaskLabels& task, bool is_current, ContainerFile& c
   if (!is_current && !(container.owner.empty() && container.group.empty())) return;
   if (!has_labels && task.owner == container.owner) return;
   // MUSTER_ALLOW alone is invalid, and invalid labels must close the container.
-  container.group = has_labels && task.group.empty() ? "-" : task.group;
+  container.group = has_labels && task.group.empty() ? kClosedGroup : task.group;
   container.allow = task.allow;
   container.owner = task.owner;
 }

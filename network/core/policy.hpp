@@ -28,6 +28,8 @@ inline constexpr std::string_view kAllowNodes = "@nodes";
 inline constexpr std::string_view kAllowEdge = "@edge";
 inline constexpr std::string_view kAllowAnyone = "*";
 inline constexpr std::string_view kAuditEntry = "audit";
+/// An invalid group name, with which the daemon closes a container. It is part of the saved state.
+inline constexpr const char* kClosedGroup = "-";
 
 struct PortRange {
   Protocol protocol;
@@ -65,6 +67,10 @@ std::string allow_label(const Policy& policy);
 std::optional<Policy> policy_of(const ContainerFile& container);
 /// The same, but default deny also gives a policy to a container without a group.
 std::optional<Policy> policy_of(const NodeFile& node, const ContainerFile& container);
+/// Returns true if the container is closed until Mesos reports which task it belongs to.
+inline bool has_labels_in_doubt(const ContainerFile& container) {
+  return container.group == kClosedGroup && container.allow.empty();
+}
 
 /// An entry of `policy.egress_deny`: destinations that overlay containers may not connect to.
 struct EgressBlock {

@@ -294,6 +294,58 @@ def test_container_keeps_its_rules_until_it_exits_or_another_task_has_its_addres
             wait_until(lambda: site.verdicts(callers, new.address) == [REFUSED, ALLOWED, ALLOWED], "the new task's labels apply")
 
 
+def test_task_that_is_stuck_in_killing_does_not_close_its_successors(site):
+    callers = ("docker-web1", "docker-other1", "docker-other2", "process1")
+    with site.app(2, "stuck") as stuck:
+        stuck.report("stuck", "web")
+        site.overlay.master.start_killing("stuck.1")
+        site.settle()
+        assert site.verdicts(callers, stuck.address) == [ALLOWED, REFUSED, REFUSED, REFUSED]
+        stuck.exit()
+        for name, own_labels, expected in (("plain", (), [ALLOWED] * 4), ("tail", ("web", "@nodes"), [ALLOWED, REFUSED, REFUSED, ALLOWED])):
+            with site.app(2, name) as successor:
+                assert successor.address == stuck.address
+                successor.report(*own_labels)
+                site.settle()
+                for address in (successor.address, successor.address6):
+                    assert site.verdicts(callers, address) == expected, name
+                if own_labels:
+                    remote = site.callers["mesos-web1"].host
+                    assert connect_tcp(successor.host, remote.address, 80) == ALLOWED
+
+
+def test_first_connection_of_a_replacement_waits_for_its_report(site):
+    server = site.callers["mesos-web2"].host
+    with site.app(2, "failed") as failed:
+        failed.report("web")
+        site.settle()
+        failed.exit()
+        wait_until(lambda: failed.address not in failed.node.sh("nft list set ip muster_policy group_web"), "the address has left its group")
+        with site.app(2, "replacement") as replacement, concurrent.futures.ThreadPoolExecutor() as pool:
+            assert replacement.address == failed.address
+            connecting = pool.submit(connect_tcp, replacement.host, server.address, 80, timeout=40)
+            assert not concurrent.futures.wait([connecting], 0.5).done, connecting.result()
+            failed.end_task("TASK_FAILED")
+            replacement.report("web")
+            assert connecting.result() == ALLOWED
+
+
+def test_closed_container_is_reported_until_its_task_ends(site):
+    engine, node, other = site.engines[1], site.overlay.nodes[1], site.overlay.nodes[0]
+    with site.app(2, "reconnected") as app, site.app(2, "misspelled") as misspelled:
+        app.report("db", "web")
+        misspelled.report("db", "web:http")
+        site.settle()
+        for command in ("disconnect", "connect"):
+            engine.docker("network", command, "dcos", app.name)
+        for closed, cause in ((app, "interface"), (misspelled, "MUSTER_ALLOW")):
+            wait_until(lambda: mentions(node.api.problems().get("policy", ""), f"/{closed.name} is closed", cause), "the status has the cause",
+                       detail=node.api.problems, interval=0.5)
+            assert site.verdicts(["docker-web1"], closed.address) == [REFUSED]
+            assert mentions(other.run(MUSTER, "trace", "--from", "docker-web1", f"{closed.address}:{PORT}").stdout, "denied", "closed", cause)
+    wait_until(lambda: "closed" not in problems(node), "the problem has ended", interval=0.25)
+
+
 def test_broadcast_multicast_and_link_local_packets_do_not_reach_a_neighbor(site):
     neighbor = site.callers["docker-other2"].host
     with site.app(2, "cache") as cache:

@@ -85,6 +85,12 @@ class TaskMaster(StreamingMaster):
             self.publish({"type": "TASK_ADDED", "task_added": {"task": {**task, "state": "TASK_STAGING", "statuses": []}}})
             self._publish_status(task["statuses"][0])
 
+    def start_killing(self, task_id: str) -> None:
+        with self._lock:
+            task = self._tasks[task_id]
+            task["state"] = task["statuses"][0]["state"] = "TASK_KILLING"
+            self._publish_status({**task["statuses"][0], "timestamp": 1.5})
+
     def end_task(self, task_id: str, state: str = "TASK_KILLED") -> None:
         with self._lock:
             self._publish_status({**self._tasks.pop(task_id)["statuses"][0], "state": state, "timestamp": 2.0})

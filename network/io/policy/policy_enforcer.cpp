@@ -17,7 +17,6 @@
 #include "base/io/rtnetlink.hpp"
 #include "base/time.hpp"
 #include "network/core/addresses.hpp"
-#include "network/core/docker_containers.hpp"
 #include "network/io/policy/policy_connections.hpp"
 #include "network/io/policy/policy_schema.hpp"
 
@@ -475,8 +474,10 @@ void PolicyEnforcer::Worker::send_report() {
   Report report{.error = error_,
                 .repaired = std::exchange(repaired_, false),
                 .containers = containers_,
+                .docker_links = docker_links_,
                 .counts = {},
                 .denials = {}};
+  if (table_) report.closed_without_file = table_->closed_without_file();
   const PolicyCounts counts = table_ ? read_policy_counts(table_->socket()) : PolicyCounts{};
   if (table_ && counts != counts_) {
     // The metrics start at zero, even if a previous run has left counters.

@@ -10,6 +10,7 @@
 
 #include <boost/asio/any_io_executor.hpp>
 
+#include "network/core/docker_containers.hpp"
 #include "network/io/policy/policy_table.hpp"
 
 namespace muster::network {
@@ -36,6 +37,8 @@ class PolicyEnforcer {
     std::string error;      // empty if the tables are up to date
     bool repaired = false;  // another process had changed them
     std::shared_ptr<const std::vector<ContainerFile>> containers;  // never null
+    DockerLinks docker_links = {};
+    std::set<IpAddress> closed_without_file = {};
     // These are the increases since the previous report.
     PolicyCounts counts;
     std::map<Denial, std::uint64_t> denials;  // 0 for a connection that was found open

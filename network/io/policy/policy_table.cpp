@@ -119,6 +119,8 @@ PolicyChains add_local_containers(const NodeFile& node, const std::vector<Contai
     remote.erase(*address);
     const auto policy = policy_of(node, file);
     add_member(*address, policy ? policy->group : std::string{}, wanted);
+    // An unknown caller is dropped instead of refused, so it connects once the doubt has ended.
+    if (has_labels_in_doubt(file)) wanted.sets[schema::kKnown].erase(*address);
     if (!policy) continue;
     const std::string chain = schema::chain_name(*policy);
     wanted.containers.emplace(*address, chain);
@@ -201,9 +203,12 @@ bool PolicyTable::protects(const NodeFile& node, const ContainerFile& container)
 /// A container stays closed as long as its link exists, even if its file is lost.
 void PolicyTable::keep_closed_without_file(const PolicyContents& present, PolicyContents& wanted) {
   for (const auto& [address, chain] : present.containers) {
-    if (wanted.sets[schema::kKnown].contains(address)) continue;
+    if (wanted.sets[schema::kKnown].contains(address) || wanted.containers.contains(address))
+      continue;
     const auto link = rtnl::find_link(routes_, container_interface(embedded_v4(address)));
-    if (!link || *link) wanted.containers.emplace(address, schema::kDenyChain);
+    if (link && !*link) continue;
+    wanted.containers.emplace(address, schema::kDenyChain);
+    closed_without_file_.insert(address);
   }
 }
 
@@ -213,6 +218,7 @@ Result<nft::TableChange> PolicyTable::apply(const NodeFile& node, const PolicyPe
   const std::vector<ContainerFile> files = directory.containers_with_task_labels();
   auto largest = nft::TableChange::none;
   Memberships all_remote;
+  closed_without_file_.clear();
   for (const Family family : {Family::v4, Family::v6}) {
     const bool knows_peers = peers.containers_complete && peers.nodes_complete;
     const auto present = read_policy_contents(socket_, family, !knows_peers);

@@ -71,6 +71,8 @@ class PolicyTable {
   Result<void> forget_callers(Family family, CallerKind kind);
   /// Returns the remote containers that the kernel has.
   const Memberships& remote_containers() const noexcept { return remote_; }
+  /// Returns the addresses that the last reconcile() closed, because their files are lost.
+  const std::set<IpAddress>& closed_without_file() const noexcept { return closed_without_file_; }
   /// Returns the number of tables deleted.
   Result<std::size_t> remove();
 
@@ -90,6 +92,7 @@ class PolicyTable {
   netlink::Socket socket_;
   netlink::Socket routes_;
   Memberships remote_;
+  std::set<IpAddress> closed_without_file_;
 };
 
 }  // namespace muster::network

@@ -477,6 +477,9 @@ def test_container_stays_closed_if_its_file_is_lost(overlay, tenants):
     (db.node.node_file_path.parent / "containers" / db.link).unlink()
     wait_until(lambda: f"{db.address} : goto deny" in db.node.ruleset(), "the daemon notices the missing file")
     assert connect_tcp(other, db.address, 80) == REFUSED
+    wait_until(lambda: mentions(db.node.muster("policy").stdout, "/db is closed", db.link), "the container is reported", interval=0.25)
+    done = other.node.run(MUSTER, "trace", "--from", other.address, f"{db.address}:80")
+    assert done.returncode == 3 and mentions(done.stdout, "closed", db.link), done
 
 
 def test_audit_counts_and_suggests_without_denying(overlay, tenants):

@@ -10,7 +10,7 @@
 #include <doctest/doctest.h>
 
 #include "base/policy_labels.hpp"
-#include "daemon/policy/local_policy.hpp"
+#include "daemon/policy/closed_containers.hpp"
 #include "network/core/addresses.hpp"
 #include "network/core/docker_containers.hpp"
 #include "tests/support/lb_samples.hpp"
@@ -94,6 +94,7 @@ class PolicyNode {
     for (const auto& file : docker_containers(settings_.node, labels_, is_current, links, saved_)) {
       all.push_back(file);
     }
+    local_->docker_links = links;
     saved_.clear();
     for (const auto& file : all) saved_.push_back(*network::decode_container_file(encode(file)));
     local_->containers = std::make_shared<const std::vector<network::ContainerFile>>(saved_);
@@ -125,7 +126,7 @@ class PolicyNode {
   }
 
   bool reports_conflict() const {
-    const auto problems = local_->unprotected_apps(TimePoint{} + Duration{60'000});
+    const auto problems = describe_closed_containers(*local_);
     return std::ranges::any_of(problems, [](const std::string& text) {
       return text.find("conflicting") != std::string::npos;
     });
@@ -193,6 +194,8 @@ class DockerHistory {
       expected_.reset();  // Mesos reports another task at the address
     }
     if (expected_) REQUIRE(admitted == *expected_);
+    if (admitted.empty() && !node_.unlabeled_callers().empty())
+      REQUIRE_FALSE(describe_closed_containers(node_.local()).empty());
     if (is_current && conflicts) {
       REQUIRE(admitted.empty());
       REQUIRE(node_.reports_conflict());
@@ -231,6 +234,41 @@ TEST_CASE("a new Docker container does not get the rules of a task that Mesos st
       node.save({}, {{{"veth2", {address}}}}, is_current);
       CHECK(node.admitted(address).empty());
     }
+  }
+}
+
+TEST_CASE("a closed address is reported only while a container has it") {
+  const IpAddress address = testing::ip("9.0.1.130");
+  const Task task = labeled_task("db", address, "a", "x");
+  PolicyNode node{false};
+  node.observe({{task.id, task}});
+  node.save({}, {{{"veth1", {address}}}}, true);
+  node.save({}, std::vector<network::DockerLink>{}, true);
+  CHECK(closed_containers(node.local()).empty());
+  node.save({}, {{{"veth2", {address}}}}, true);
+  CHECK(closed_containers(node.local()).size() == 1);
+}
+
+TEST_CASE("a Docker task that is being killed yields its address only to a later task") {
+  const IpAddress address = testing::ip("9.0.1.130");
+  for (const char* old_id : {"1", "3"}) {  // before and after the other ID
+    Task old = labeled_task(old_id, address, "a", "x");
+    Task next = labeled_task("2", address, "b", "y");
+    PolicyNode node{false};
+    node.observe({{old.id, old}});
+    node.save({}, {{{"veth1", {address}}}}, true);
+    const auto admitted_with = [&](TaskState old_state, TaskState next_state) {
+      old.state = old_state;
+      next.state = next_state;
+      node.observe({{old.id, old}, {next.id, next}});
+      node.save({}, {{{"veth2", {address}}}}, true);
+      return node.admitted(address);
+    };
+    CHECK(admitted_with(TaskState::running, TaskState::running).empty());
+    CHECK(admitted_with(TaskState::running, TaskState::killing).empty());
+    CHECK(admitted_with(TaskState::killing, TaskState::killing) == Callers{"b", "y"});
+    node.restart({});
+    CHECK(admitted_with(TaskState::killing, TaskState::running) == Callers{"b", "y"});
   }
 }
 
