@@ -330,7 +330,7 @@ def test_first_connection_of_a_replacement_waits_for_its_report(site):
             assert connecting.result() == ALLOWED
 
 
-def test_closed_container_is_reported_until_its_task_ends(site):
+def test_long_closed_container_is_reported_until_its_task_ends(site):
     engine, node, other = site.engines[1], site.overlay.nodes[1], site.overlay.nodes[0]
     with site.app(2, "reconnected") as app, site.app(2, "misspelled") as misspelled:
         app.report("db", "web")

@@ -225,6 +225,26 @@ def test_removal_restores_the_files_also_after_policy_has_turned_off_the_proxy(s
     site.on_both(remove_and_install)
 
 
+def test_installation_turns_off_the_proxy_only_while_policy_protects_docker_containers(site):
+    def install_with_each_policy(engine):
+        config, installed = engine.node.config_path, engine.file(SETTINGS).read_bytes()
+        original = config.read_text()
+        try:
+            for mode, docker in (("enforce", "true"), ("audit", "true"), ("enforce", "true"), ("enforce", "false"), ("off", "true")):
+                config.write_text(f'policy.mode = "{mode}"\n' + original.replace("docker = true", f"docker = {docker}"))
+                assert engine.muster("docker", "install").returncode == 0
+                if (mode, docker) == ("enforce", "true"):
+                    assert json.loads(engine.file(SETTINGS).read_text())["userland-proxy"] is False
+                else:
+                    assert engine.file(SETTINGS).read_bytes() == installed, (mode, docker)  # node 2 keeps its operator's setting
+        finally:
+            config.write_text(original)
+            engine.muster("docker", "install")
+            engine.restart()
+
+    site.on_both(install_with_each_policy)
+
+
 def test_long_installation_follows_bip_and_drops_servers_without_cluster_names(site):
     engine = site.engines[0]
     settings = engine.file(SETTINGS)
@@ -411,6 +431,7 @@ def test_installation_changes_only_the_reachability_of_vips_and_the_overlay(site
         overlay = ("local", "remote", "mesos")
         expected = before | {(client, target) for client in overlay for target in (*overlay, "outside", "published") if client != target}
         expected |= {(client, vip) for client in (*overlay, "unpublished", "shop") for vip in ("vip", "far vip")}
+        expected |= {(client, "local") for client in ("unpublished", "shop")}
         for step in (lambda: None, engine.restart):  # Docker starts before muster, and then after it
             step()
             wait_until(lambda: reachability(clients, targets) == expected, "only VIPs and the overlay have changed",
@@ -681,6 +702,16 @@ def test_long_status_reports_isolated_bridges_before_the_installation(site):
         engine.muster("docker", "install")
         restart_muster(engine.node)
         engine.restart()
+
+
+def test_long_status_names_the_operators_chain(site):
+    engine, rule = site.engines[0], ("DOCKER-USER", "-s", "172.17.0.0/16", "-d", "10.0.0.0/8", "-j", "DROP")
+    engine.run("iptables", "-I", *rule, check=True)
+    try:
+        wait_for_problem(engine.node, "ip filter DOCKER-USER", traffic=lambda: request(site.containers["web1"], "tcp", "11.9.1.2", 80))
+        assert "lb.forward_accept" not in docker_problem(engine.node)
+    finally:
+        engine.run("iptables", "-D", *rule)
 
 
 def test_long_installation_refuses_a_conflict_with_dockerd_options(site):

@@ -23,6 +23,7 @@ from .skips import require_programs, skip
 from .waiting import LIMIT, wait_until
 
 PORT = 8080  # of every container's server
+IP_PKTINFO = 8  # linux/in.h
 SETTINGS = "/etc/docker/daemon.json"
 # The plugin calls of Clusterd's Docker executor for one task, as recorded with Docker 20.10.24.
 CLUSTERD_CALLS = SOURCE / "tests/fixtures/clusterd-docker/cni-calls.json"
@@ -51,16 +52,13 @@ def request(client: Namespace, protocol: str, address: str, port: int, timeout: 
             return f"error: {error}"
 
 
-class DockerContainer(Namespace):
-    """A running container. A thread of the test responds with the container's name on PORT, over TCP and UDP."""
+class Responder:
+    """A thread that responds with a name on PORT, over TCP and UDP."""
 
-    def __init__(self, engine: "Engine", name: str) -> None:
-        self._description = json.loads(engine.docker("inspect", name))[0]
-        settings = self._description["NetworkSettings"]
-        super().__init__(str(engine.file(settings["SandboxKey"].replace("/var/run/", "/run/"))))
-        self.engine, self.name = engine, name
-        self.address: str = settings["Networks"].popitem()[1]["IPAddress"]
-        self._listener, self._datagrams = self.listen(PORT), self.open_socket(socket.SOCK_DGRAM)
+    def __init__(self, namespace: Namespace, name: str) -> None:
+        self.name = name
+        self._listener, self._datagrams = namespace.listen(PORT), namespace.open_socket(socket.SOCK_DGRAM)
+        self._datagrams.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
         self._datagrams.bind(("", PORT))
         self._stop, self._stopped = socket.socketpair()
         self._thread = threading.Thread(target=self._serve, daemon=True)
@@ -71,10 +69,28 @@ class DockerContainer(Namespace):
             while self._stopped not in (ready := select.select([self._listener, self._datagrams, self._stopped], [], [])[0]):
                 with contextlib.suppress(OSError):
                     if self._datagrams in ready:
-                        self._datagrams.sendto(self.name.encode(), self._datagrams.recvfrom(64)[1])
+                        # A node has several addresses, and must respond from the one that the client used.
+                        _, [(level, kind, info)], _, client = self._datagrams.recvmsg(64, 64)
+                        self._datagrams.sendmsg([self.name.encode()], [(level, kind, bytes(4) + info[4:])], 0, client)
                     else:
                         with self._listener.accept()[0] as peer:
                             peer.sendall(self.name.encode())
+
+    def close(self) -> None:
+        self._stop.close()
+        self._thread.join(LIMIT)
+
+
+class DockerContainer(Namespace):
+    """A running container with a Responder."""
+
+    def __init__(self, engine: "Engine", name: str) -> None:
+        self._description = json.loads(engine.docker("inspect", name))[0]
+        settings = self._description["NetworkSettings"]
+        super().__init__(str(engine.file(settings["SandboxKey"].replace("/var/run/", "/run/"))))
+        self.engine, self.name = engine, name
+        self.address: str = settings["Networks"].popitem()[1]["IPAddress"]
+        self._responder = Responder(self, name)
 
     def fetch(self, host: str, port: int = 80) -> str:
         """Connects from a process in the container, which uses the container's resolver. Returns its output."""
@@ -90,8 +106,7 @@ class DockerContainer(Namespace):
         return self.engine.run("env", *(f"{name}={value}" for name, value in environment.items()), PLUGIN, input=json.dumps(config))
 
     def close(self) -> None:
-        self._stop.close()
-        self._thread.join(LIMIT)
+        self._responder.close()
 
     def remove(self) -> None:
         self.close()

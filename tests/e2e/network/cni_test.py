@@ -172,7 +172,7 @@ def test_replacement_gets_the_host_port_if_its_add_precedes_the_del(node, outsid
     old, replacement = attach(node, ports), node.container()
     with node.plugin.start("ADD", replacement, ports) as adding:
         with pytest.raises(subprocess.TimeoutExpired):
-            adding.wait(1)  # Mesos calls DEL about this much later
+            adding.wait(0.5)  # Mesos calls DEL about this long after the ADD
         assert connect(outside, NODE, 8082, old)
         node.plugin.succeed("DEL", old, ports)
         assert adding.wait(LIMIT) == 0, adding.stdout.read()

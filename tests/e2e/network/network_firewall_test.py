@@ -78,6 +78,15 @@ def test_check_reports_blocking_chains_and_suggests_working_rules(node_without_d
         assert not re.search("drops (traffic|containers)", node.muster("check").stdout)
 
 
+def test_check_does_not_suggest_bypassing_docker_user(node_without_daemon):
+    node = node_without_daemon
+    node.configure(NETWORK_CONFIG, lb="enabled = true")
+    node.sh(f"nft flush ruleset\n{DOCKER}iptables -N deny; iptables -A deny -j DROP; iptables -I DOCKER-USER -s 9.0.0.0/8 -j deny")
+    [(chain, remedy)] = re.findall(r"firewall chain (\S+ \S+ \S+) drops traffic.*\n(.*)", node.muster("check").stdout)
+    assert chain == "ip filter DOCKER-USER"
+    assert "RETURN" in remedy and "lb.forward_accept" not in remedy
+
+
 @pytest.mark.parametrize("firewall, blocking_chains", [("none", set()), ("docker_and_ufw", {"ip filter FORWARD"}), ("nftables", {"inet host forward"}),
                                                        ("docker_accepting_only_requests", {"ip filter FORWARD"}), ("docker_accepting_only_vips", set()), ("range_rejected", set())])
 def test_check_gives_advice_on_vip_connections_until_a_rule_accepts_them(node_without_daemon, firewall, blocking_chains):
