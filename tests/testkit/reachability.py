@@ -124,7 +124,7 @@ class Site:
 
     def populate(self, programs: pathlib.Path) -> None:
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            members = sum(pool.map(lambda engine: self._start_docker(engine, programs), self.engines), [])
+            members: list[Member] = sum(pool.map(lambda engine: self._start_docker(engine, programs), self.engines), [])
         others = [Member("outside", "outside", 0, self.overlay.switch, UPSTREAM)]
         for node in self.overlay.nodes:
             others += [Member(f"host{node.number}", "host", node.number, node, node.address, PORT),
