@@ -75,4 +75,13 @@ std::string_view cut_text(std::string_view text, std::size_t max) noexcept {
   return text.substr(0, max);
 }
 
+std::string elide_middle(std::string_view text, std::size_t max) {
+  constexpr std::string_view kGap = " ... ";
+  if (text.size() <= max || max <= kGap.size()) return std::string{cut_text(text, max)};
+  const std::size_t half = (max - kGap.size()) / 2;
+  std::string_view end = text.substr(text.size() - half);
+  while (!end.empty() && (static_cast<std::uint8_t>(end[0]) & 0xC0U) == 0x80U) end.remove_prefix(1);
+  return std::string{cut_text(text, half)}.append(kGap).append(end);
+}
+
 }  // namespace muster

@@ -6,6 +6,7 @@
 #include <iterator>
 #include <set>
 
+#include "base/task_identity.hpp"
 #include "base/text.hpp"
 #include "gossip/core/types.hpp"
 
@@ -69,6 +70,10 @@ std::string unfinished_reason(const AppTasks& tasks, const std::string& app,
     if (first.empty()) first = task->id.str() + ' ' + reason;
   }
   if (unready > 0) {
+    const bool are_all_old = std::ranges::all_of(tasks, [&goal](const auto& task) {
+      return marathon_start_ms(task->id, task->name) && !too_old_reason(*task, goal).empty();
+    });
+    if (are_all_old) first_old.insert(0, "no new task has started; see Marathon's /v2/queue: ");
     return (first_new.empty() ? first_old : first_new) + " (" + std::to_string(unready) + " of " +
            plural(tasks.size(), "task") + " not ready)" + framework_hint(tasks);
   }

@@ -165,7 +165,7 @@ class AppReader {
     if (json_["lastTaskFailure"].get(failure) != simdjson::SUCCESS) return;
     const Version version{time_of(failure, "version")};
     if (version != app_.version && version != app_.config_version) return;
-    app_.last_failure = cut_text(text_of(failure, "message"), kMaxCause);
+    app_.last_failure = elide_middle(text_of(failure, "message"), kMaxCause);
   }
 
   void read_readiness() {

@@ -55,7 +55,8 @@ void read_content(const Parts& parts, Event& event) {
   } else if (event.type == "TASK_UPDATED") {
     auto update = elements.task_updated(parts.content);
     if (update && is_terminal(update->state)) {
-      update->message = cut_text(inside(inside(parts.content, "status"), "message"), kMaxMessage);
+      update->message =
+          elide_middle(inside(inside(parts.content, "status"), "message"), kMaxMessage);
     }
     if (update) event.content = std::move(*update);
   } else if (event.type == "AGENT_ADDED") {

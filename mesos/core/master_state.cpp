@@ -207,6 +207,7 @@ void MasterState::apply(TaskUpdated& event, TimePoint now, Observation& out, Pro
   if (is_terminal(event.state) && known != nullptr && failures_.size() < kMaxFailures) {
     const TaskInfo info = known->unpack();
     if (event.state == TaskState::failed || event.state == TaskState::error ||
+        event.state == TaskState::dropped ||
         (is_early_exit(event, info) && is_service(build(event.key, info, nullptr)))) {
       failures_.emplace_back(
           app_id_of(event.key.task, info.name, info.discovery_name),

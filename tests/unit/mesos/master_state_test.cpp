@@ -117,6 +117,18 @@ TEST_CASE("the task's state counts, not that of the status that comes with it") 
   CHECK(seen.tasks[0].addresses.empty());
 }
 
+TEST_CASE("a dropped task is a failure, and a long message keeps its end") {
+  Mirror mirror;
+  mirror.subscribe(task_v1("a", "TASK_STAGING"));
+  mirror(task_updated("a", "TASK_DROPPED",
+                      R"("message":"Failed )" + std::string(340, 'x') + R"(: No such user")"));
+  const auto failures = mirror.state.take_failures();
+  REQUIRE(failures.size() == 1);
+  CHECK(failures[0].second.starts_with("TASK_DROPPED Failed"));
+  CHECK(failures[0].second.ends_with("No such user"));
+  CHECK(failures[0].second.size() < 220);
+}
+
 TEST_CASE("lost and unreachable tasks come back by TASK_ADDED") {
   for (const char* state : {"TASK_LOST", "TASK_UNREACHABLE"}) {
     CAPTURE(state);
