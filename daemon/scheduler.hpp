@@ -37,12 +37,15 @@ class Scheduler {
   virtual bool is_suspended(const FrameworkId& framework, const std::string& id) const = 0;
   /// Returns all such apps. The definitions are valid until the next update.
   virtual std::vector<std::pair<FrameworkId, const MarathonApp*>> suspended_apps() const = 0;
-  /// Returns the number of instances of each app, by ID. It is empty if it may be outdated.
+  /// Returns the last known number of instances of each app, by ID.
   virtual std::map<std::string, std::optional<std::uint32_t>> instance_counts() const = 0;
   /// Selects the apps whose tasks fail or do not launch, and returns the explanations that the
   /// scheduler has given for them so far. Only the node that queries the scheduler has any.
   virtual std::map<std::string, std::string> explain_launches(
       const std::set<std::string>& apps) = 0;
+  /// Returns the apps that are part of a deployment, but have no launch queued. They are known only
+  /// while explain_launches() has selected an app.
+  virtual std::set<std::string> unqueued_apps() const = 0;
   /// Returns true if find_app() knows the apps of this framework.
   virtual bool has_app_list(const FrameworkId& framework) const = 0;
   /// Returns the reason for each task that the scheduler's checks exclude from new connections.

@@ -335,8 +335,7 @@ std::map<std::string, std::optional<std::uint32_t>> MarathonModule::instance_cou
   for (const auto& [framework, marathon] : checks_.marathons()) {
     for (const auto& [prefix, status] : marathon.app_statuses) {
       auto& count = counts[status.id];
-      if (marathon.is_connected() && status.instances)
-        count = count.value_or(0) + *status.instances;
+      if (status.instances) count = count.value_or(0) + *status.instances;
     }
   }
   return counts;

@@ -47,6 +47,9 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
     return client_ == nullptr ? std::map<std::string, std::string>{}
                               : client_->explain_launches(apps);
   }
+  std::set<std::string> unqueued_apps() const override {
+    return client_ == nullptr ? std::set<std::string>{} : client_->unqueued_apps();
+  }
   bool has_app_list(const FrameworkId& framework) const override;
   std::map<TaskKey, std::string> health_reasons() const override;
   std::set<TaskKey> canceled_tasks() const override;

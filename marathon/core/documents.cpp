@@ -347,12 +347,12 @@ Result<Apps, ParseError> parse_app(std::string_view json) {
   return out;
 }
 
-std::map<std::string, std::string> parse_queue(std::string_view json) {
+std::optional<std::map<std::string, std::string>> parse_queue(std::string_view json) {
   std::map<std::string, std::string> waits;
   JsonReader reader;
   const auto document = reader.read(json);
   dom::array queue;
-  if (!document || (*document)["queue"].get(queue) != simdjson::SUCCESS) return waits;
+  if (!document || (*document)["queue"].get(queue) != simdjson::SUCCESS) return std::nullopt;
   for (const dom::element entry : queue) {
     std::string_view id;
     if (entry["app"]["id"].get(id) == simdjson::SUCCESS)

@@ -93,8 +93,8 @@ Result<Apps, ParseError> parse_apps(std::string_view json);
 /// Parses the response to /v2/apps/{id}. The list is empty if the app is invalid.
 Result<Apps, ParseError> parse_app(std::string_view json);
 /// Parses the response to /v2/queue. Returns why each listed app waits for a launch, if it is
-/// known.
-std::map<std::string, std::string> parse_queue(std::string_view json);
+/// known. Returns nothing for an invalid response.
+std::optional<std::map<std::string, std::string>> parse_queue(std::string_view json);
 /// Returns true if the body of a 404 is Marathon's error for an unknown app, not a proxy's page.
 bool is_app_not_found(std::string_view json);
 

@@ -95,6 +95,8 @@ void HealthTracker::apply(App app, bool interrupted, TimePoint now, MarathonUpda
   Tasks before = std::exchange(entry.tasks, {});
   pending_.erase(id);
   awaiting_readiness_.erase(id);
+  deploying_.erase(id);
+  if (!app.deployment.empty()) deploying_.insert(id);
   std::vector<std::pair<const AppTask*, Readiness*>> listed;
   for (const AppTask& task : app.tasks) {
     if (entry.tasks.contains(task.id)) continue;
@@ -161,6 +163,7 @@ void HealthTracker::unlist(Tasks& tasks) {
 void HealthTracker::remove_app(const std::string& id, AppEntry& app, MarathonUpdate& update) {
   pending_.erase(id);
   awaiting_readiness_.erase(id);
+  deploying_.erase(id);
   unlist(app.tasks);
   update.apps_gone.push_back(id);
 }

@@ -44,6 +44,8 @@ class HealthTracker {
   const std::set<std::string>& pending() const noexcept { return pending_; }
   /// Apps with readiness checks in progress, for which Marathon sends no events.
   const std::set<std::string>& awaiting_readiness() const noexcept { return awaiting_readiness_; }
+  /// Apps that are part of a deployment.
+  const std::set<std::string>& deploying() const noexcept { return deploying_; }
   /// The number of tasks with a result.
   std::size_t checked() const noexcept { return checked_; }
 
@@ -81,6 +83,7 @@ class HealthTracker {
   DeploymentOutcomes outcomes_;
   std::set<std::string> pending_;
   std::set<std::string> awaiting_readiness_;
+  std::set<std::string> deploying_;
   std::size_t checked_ = 0;
   bool has_snapshot_ = false;
 };

@@ -148,12 +148,17 @@ std::map<std::string, std::string> Client::explain_launches(const std::set<std::
   auto& launches = impl_->shared().launches;
   std::erase_if(launches,
                 [&](const auto& one) { return !is_active() || !apps.contains(one.first); });
+  if (apps.empty() || !is_active()) impl_->shared().unqueued_apps.clear();
   std::map<std::string, std::string> texts;
   for (const std::string& app : apps) {
     const auto& [failure, wait] = launches[app];
     texts[app] = failure + (failure.empty() || wait.empty() ? "" : "; ") + wait;
   }
   return texts;
+}
+
+const std::set<std::string>& Client::unqueued_apps() const {
+  return impl_->shared().unqueued_apps;
 }
 
 void Client::set_active(bool active) {

@@ -93,6 +93,8 @@ class Client {
   /// Polls the last failure and the launch queue entry of these apps until the next call. Returns
   /// the results so far, as one text for each app.
   std::map<std::string, std::string> explain_launches(const std::set<std::string>& apps);
+  /// Returns the apps in a deployment that the latest of those polls did not find in the queue.
+  const std::set<std::string>& unqueued_apps() const;
 
   struct Server {
     std::string url;

@@ -316,11 +316,15 @@ asio::awaitable<void> Follower::fetch_launch_queue(const HealthTracker& tracker)
   next_launch_poll_ =
       Clock::now() + (response.error.empty() ? options.pending_interval : options.denied_max);
   auto parse = [body = std::move(response.body)] { return parse_queue(body); };
-  auto parsing = on_worker<std::map<std::string, std::string>>(shared_.workers, std::move(parse));
+  auto parsing = on_worker<decltype(parse())>(shared_.workers, std::move(parse));
   auto waits = co_await std::move(parsing);
+  std::erase_if(shared_.unqueued_apps, [&](const auto& app) { return tracker.has_app(app); });
+  for (const std::string& app : tracker.deploying()) {
+    if (waits && !waits->contains(app)) shared_.unqueued_apps.insert(app);
+  }
   for (auto& [app, launch] : shared_.launches) {
     if (!tracker.has_app(app)) continue;
-    launch.wait = waits[app];
+    launch.wait = waits ? (*waits)[app] : "";
     schedule_refresh(app);  // only the response for a single app has its last failure
   }
 }

@@ -59,6 +59,7 @@ struct Shared {
     std::string wait;
   };
   std::map<std::string, Launch> launches{};  // see Client::explain_launches()
+  std::set<std::string> unqueued_apps{};
 
   Marathon& marathon_of(const FrameworkId& framework);
   void publish(const MarathonUpdate& update) const;

@@ -44,6 +44,24 @@ TEST_CASE("the launch queue and the last failure are read only for the selected 
   CHECK(text("/b").find("exit 1") == std::string::npos);  // of an earlier version
 }
 
+TEST_CASE("an app is unqueued if it is in a deployment, and a valid queue omits it") {
+  ClientFixture fixture;
+  fixture.options.pending_interval = Duration{20};
+  fixture.server().apps = {{"/db", R"({"id":"/db","deployments":[{"id":"d"}]})"},
+                           {"/web", R"({"id":"/web","deployments":[{"id":"d"}]})"},
+                           {"/idle", R"({"id":"/idle"})"}};
+  std::string queue = R"({"queue":[{"app":{"id":"/db"}}]})";
+  fixture.server().override_response = [&](const std::string& target) {
+    return target == "/v2/queue" ? std::optional{http_response("200 OK", queue)} : std::nullopt;
+  };
+  fixture.start();
+  fixture.client->explain_launches({"/db"});
+  REQUIRE(fixture.until([&] { return !fixture.client->unqueued_apps().empty(); }));
+  CHECK(fixture.client->unqueued_apps() == std::set<std::string>{"/web"});
+  queue = "<html>";
+  CHECK(fixture.until([&] { return fixture.client->unqueued_apps().empty(); }));
+}
+
 TEST_CASE("all apps are read once, and then only the app of each event") {
   ClientFixture fixture;
   fixture.options.pending_interval = Duration{20};
