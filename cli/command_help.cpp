@@ -3,28 +3,13 @@
 #include <cstddef>
 #include <sstream>
 
+#include "cli/terminal.hpp"
+
 namespace muster::cli::command_line {
 namespace {
 
-constexpr std::size_t kPageWidth = 80;
 constexpr std::size_t kCommandColumn = 16;
 constexpr std::size_t kOptionColumn = 24;
-
-/// Appends `text` to `line`, continuing on new lines that are indented as far as `line` is long.
-std::string wrap(std::string line, const std::string& text) {
-  const std::size_t indent = line.size();
-  std::string out;
-  std::istringstream words{text};
-  for (std::string word; words >> word;) {
-    if (line.size() > indent && line.size() + 1 + word.size() > kPageWidth) {
-      out += line + '\n';
-      line.assign(indent, ' ');
-    }
-    if (line.size() > indent) line += ' ';
-    line += word;
-  }
-  return out + line + '\n';
-}
 
 /// Formats one list entry. A term too long for its column gets a separate line.
 std::string list_entry(const std::string& term, const std::string& text, std::size_t column) {

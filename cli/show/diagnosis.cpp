@@ -57,6 +57,20 @@ std::string describe_usable(std::uint64_t usable, std::uint64_t total, const cha
          (usable == 1 || total == 1 ? " is" : " are") + " usable";
 }
 
+std::string describe_failed_clients(const api::AppHealth& health, std::size_t max_callers) {
+  if (health.callers.empty()) return {};
+  std::uint64_t refused = 0;  // has no total, because successful connections are not counted
+  for (const api::AppFact& fact : health.facts) refused += fact.kind == "refused" ? fact.failed : 0;
+  api::Strings counts;
+  if (refused > 0) counts.push_back(plural(refused, "connection") + " refused");
+  if (health.failed_attempts > refused && health.status.reason != "route_errors") {
+    counts.push_back(std::to_string(health.failed_attempts - refused) + " of " +
+                     plural(health.total_attempts - refused, "request") + " failed");
+  }
+  return (counts.empty() ? "affects " : join(counts, " and ") + ", from ") +
+         some_of(health.callers, max_callers);
+}
+
 AppIds::AppIds(const Target& target) {
   for (const api::AppSummary& app : fetch_or_empty<api::Apps>(target, "/v1/apps")) {
     ids_.emplace(app.name, app.id);

@@ -34,6 +34,9 @@ std::string describe_backend_state(const Backend& backend) {
 /// Returns "2 of 3 backends are usable".
 std::string describe_usable(std::uint64_t usable, std::uint64_t total, const char* noun);
 
+/// Returns "60 connections refused, from /shop", or an empty string if no client fails.
+std::string describe_failed_clients(const api::AppHealth& health, std::size_t max_callers);
+
 /// Translates the names in /v1/calls and /v1/policy (`db.blue`) to app IDs (`/blue/db`).
 class AppIds {
  public:

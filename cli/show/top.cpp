@@ -15,19 +15,12 @@
 #include "cli/show/connection_rate.hpp"
 #include "cli/show/find_vip.hpp"
 #include "cli/table.hpp"
+#include "cli/terminal.hpp"
 
 namespace muster::cli {
 namespace {
 
 using Row = api::TopRow;
-
-winsize terminal_size() {
-  winsize size{};
-  if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_row == 0 || size.ws_col == 0) {
-    return {.ws_row = 24, .ws_col = 80, .ws_xpixel = 0, .ws_ypixel = 0};
-  }
-  return size;
-}
 
 // One sample in place of the one before. Rows that were asked for may scroll.
 std::string frame(const std::string& text, const TopOptions& options) {

@@ -59,11 +59,8 @@ void report_app_status(const api::App& app, TraceReport& report) {
   if (health.since_seconds) {
     report.add(Verdict::unknown, "since", "the fault began " + span(health.since_seconds) + " ago");
   }
-  if (!health.callers.empty()) {
-    report.add(Verdict::unknown, "clients",
-               std::to_string(health.failed_attempts) + " of " +
-                   plural(health.total_attempts, "attempt") + " failed, from " +
-                   some_of(health.callers, kMaxShownRows));
+  if (!health.callers.empty() && !app.status.is_ok()) {
+    report.add(Verdict::unknown, "clients", describe_failed_clients(health, kMaxShownRows));
   }
 }
 
