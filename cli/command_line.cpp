@@ -305,7 +305,7 @@ class CommandTable {
     tasks.option("--node", "ADDRESS", given_.node,
                  "List only the tasks on the node with this IP address or Mesos agent ID");
     add_client("records", "List the cluster's DNS records", {"records web"})
-        .positional("name", given_.wanted, "Text that the record name must contain");
+        .positional("name", given_.wanted, "An app ID, or text that the record name must contain");
   }
 
   void add_listings() {

@@ -89,16 +89,6 @@ std::string show_members(const std::vector<api::Node>& nodes) {
   return table(rows);
 }
 
-std::string show_records(const api::Records& list) {
-  if (list.records.empty()) return "no records\n";
-  Rows rows{{"NAME", "TYPE", "DATA"}};
-  for (const api::Record& record : list.records) {
-    rows.push_back({record.name, record.type, record.data});
-  }
-  return table(rows) +
-         (list.more ? "output truncated: pass part of a name to filter the records\n" : "");
-}
-
 // As the daemon's log has it.
 std::string clock_time(double unix_time) {
   const auto seconds = static_cast<std::time_t>(unix_time);
@@ -181,10 +171,6 @@ int members(const Target& target) {
   }
   const auto is_down = [](const api::Node& node) { return node.status.ends_with("_down"); };
   return std::ranges::any_of(nodes, is_down) ? kTrouble : kGood;
-}
-
-int records(const Target& target, const std::string& part) {
-  return show_document(target, "/v1/records?limit=100000&contains=" + escaped(part), show_records);
 }
 
 }  // namespace muster::cli
