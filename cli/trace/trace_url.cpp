@@ -1,6 +1,7 @@
 #include "cli/trace/trace_url.hpp"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 #include <vector>
 
@@ -23,6 +24,8 @@ namespace {
 constexpr std::size_t kMaxProbedInstances = 16;
 constexpr unsigned kBadRequest = 400;
 constexpr unsigned kGatewayTimeout = 504;
+/// The responses of access rules and rate limits, which the instances do not apply.
+constexpr std::array kAccessStatuses{401U, 403U, 429U};
 
 /// The route that a request matches.
 struct RouteMatch {
@@ -336,7 +339,7 @@ class UrlTracer {
 
   /// Reports HAProxy's actual response, which includes the effect of custom configuration.
   void check_response(const HttpProbe& probe) {
-    timed_out_ = probe.error.empty() && probe.reply.status == kGatewayTimeout;
+    ingress_status_ = probe.error.empty() ? probe.reply.status : 0;
     const std::string& location = probe.reply.location;
     report_.check(succeeded(probe), "answer",
                   probe.error.empty()
@@ -377,11 +380,24 @@ class UrlTracer {
       if (advise_on_firewall(endpoints[i], {endpoints[i]}, report_)) break;
     }
     if (!probes.empty()) check_for_tls(endpoints.front(), probes.front());
-    if (timed_out_ && !probes.empty() && std::ranges::all_of(probes, succeeded)) report_timeout();
+    if (!probes.empty() && std::ranges::all_of(probes, succeeded)) compare_responses(probes);
     if (total > probes.size()) {
       report_.add(Verdict::unknown, "instance",
                   std::to_string(total - probes.size()) + " more not tested");
     }
+  }
+
+  /// Reports an error that clients get from HAProxy, but not from any instance.
+  void compare_responses(const std::vector<HttpProbe>& instances) {
+    if (ingress_status_ == kGatewayTimeout) return report_timeout();
+    if (ingress_status_ / 100 != 4 || std::ranges::count(kAccessStatuses, ingress_status_) > 0)
+      return;
+    const auto is_success = [](const HttpProbe& probe) { return probe.reply.status / 100 == 2; };
+    if (!std::ranges::all_of(instances, is_success)) return;
+    report_.add(Verdict::bad, "answer",
+                "HAProxy returns HTTP " + std::to_string(ingress_status_) +
+                    ", but every instance accepts the request; check the rules in edge.d and in "
+                    "the app's labels that rewrite or reject requests");
   }
 
   void report_timeout() {
@@ -411,7 +427,7 @@ class UrlTracer {
   const Url& url_;
   const RouteMatch& match_;
   TraceReport report_;
-  bool timed_out_ = false;  // HAProxy has responded with status 504
+  unsigned ingress_status_ = 0;  // of HAProxy's response
 };
 
 }  // namespace
