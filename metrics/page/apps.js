@@ -34,10 +34,11 @@ const kRanks = ['bad', 'warn', 'good', 'quiet'];
 function rowOf(id, {status, usable, wanted}, impairment) {
   const isOk = status.state === 'ok', reason = isOk ? impairment : status.reason;
   const instances = `${count(usable)} of ${count(wanted)}`;
+  const text = reason === 'suspended' ? status.cause.replace(/^the app was /, '') : words(reason ?? '');
   return {
     id,
     level: isOk && impairment ? 'warn' : levelOf(status.state),
-    text: reason ? `${instances}, ${words(reason)}` : `${instances} usable`
+    text: reason ? `${instances}, ${text}` : `${instances} usable`
   };
 }
 

@@ -7,12 +7,14 @@ import {linkTo} from './place.js';
 const kMaxFailing = 5;  // the list of apps has the others
 const kMaxCallers = 4;
 
-/** "120 of 120 attempts failed, from /shop and /cart" */
-function impactOf({callers = [], failed_attempts: failed, total_attempts: total}) {
+/** "Affects /shop, /cart. 120 refused." Refusals have no total, because successful connections are not counted. */
+function impactOf({callers = [], facts = [], failed_attempts: failed, total_attempts: total}) {
   if (callers.length === 0) return '';
   const others = callers.length > kMaxCallers ? ` and ${count(callers.length - kMaxCallers)} more` : '';
-  const attempts = failed > 0 ? ` ${count(failed)} of ${count(total)} attempts failed.` : '';
-  return `Affects ${callers.slice(0, kMaxCallers).join(', ')}${others}.${attempts}`;
+  const refused = facts.reduce((sum, fact) => sum + (fact.kind === 'refused' ? fact.failed : 0), 0);
+  const refusals = refused > 0 ? ` ${count(refused)} refused.` : '';
+  const requests = failed > refused ? ` ${count(failed - refused)} of ${count(total - refused)} requests failed.` : '';
+  return `Affects ${callers.slice(0, kMaxCallers).join(', ')}${others}.${refusals}${requests}`;
 }
 
 const rows = new List(byId('failing-apps'), ({id}) => {
@@ -35,14 +37,19 @@ const rows = new List(byId('failing-apps'), ({id}) => {
 }, byId('health-title'));
 
 /** `failing` is from /v1/status. `apps` is from /v1/apps?nodes=all, which adds the clients on other nodes. */
-export function showFailingApps(failing, apps, nodes) {
+export function showFailingApps(failing, apps, nodes, nodeFault) {
+  // A fault of the node comes first, and replaces the rows of the apps that it affects.
+  const list = byId('failing-apps'), details = byId('health-details');
+  const [first, second] = nodeFault ? [details, list] : [list, details];
+  if (first.nextElementSibling !== second) first.after(second);
   const shown = new Map();
   for (const {id, health} of failing) {
     if (shown.size === kMaxFailing) break;
+    if (health.status.reason === nodeFault) continue;
     const cluster = apps.find((app) => app.id === id)?.health;
-    const {callers, failed_attempts, total_attempts} =
+    const {callers, facts, failed_attempts, total_attempts} =
         cluster?.failed_attempts > health.failed_attempts ? cluster : health;
-    shown.set(id, {id, nodes, health: {...health, callers, failed_attempts, total_attempts}});
+    shown.set(id, {id, nodes, health: {...health, callers, facts, failed_attempts, total_attempts}});
   }
   rows.show([...shown.values()], ({id}) => id);
 }

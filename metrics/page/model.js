@@ -113,8 +113,11 @@ export function withClusterFailures(summary, apps) {
   if (!summary) return summary;
   const failing = new Map(summary.failing.map((app) => [app.id, app]));
   if (failing.size < summary.failed + summary.degraded) return summary;  // the list in the summary is truncated
+  const isWorse = ({health}, local) => !local ||
+      (health.status.state === 'failed' && health.status.reason !== local.health.status.reason &&
+       local.health.status.state !== 'failed');
   for (const app of apps)
-    if (Number.isFinite(app.health.since_seconds) && !failing.has(app.id)) failing.set(app.id, app);
+    if (Number.isFinite(app.health.since_seconds) && isWorse(app, failing.get(app.id))) failing.set(app.id, app);
   const withState = (state) => [...failing.values()].filter(({health}) => health.status.state === state);
   const failed = withState('failed'), degraded = withState('degraded');
   return {...summary, failed: failed.length, degraded: degraded.length, failing: [...failed, ...degraded]};
@@ -126,6 +129,25 @@ export function failingAppsTitle({total = 0, failed = 0, degraded = 0} = {}) {
   const share = (number) => `${count(number)} of ${count(total)} ${total === 1 ? 'app' : 'apps'} ${verb(number)}`;
   if (failed === 0) return degraded === 0 ? '' : `${share(degraded)} degraded`;
   return `${share(failed)} down${degraded === 0 ? '' : `, and ${count(degraded)} ${verb(degraded)} degraded`}`;
+}
+
+/** The headlines of the problems that affect all apps on a node, or its knowledge of them. */
+const kNodeFaults = new Map([
+  ['address', 'This node has lost its address'],
+  ['cut_off', 'This node is partitioned from the cluster'],
+  ['kernel', 'Load balancing fails on this node'],
+  ['self_test', 'Test traffic fails on this node'],
+  ['dns', 'DNS fails on this node'],
+  ['cluster_conflict', 'This node is in contact with another cluster'],
+  ['gossip', 'This node cannot replicate the cluster state'],
+  ['state_old', 'This node receives no updates from Mesos'],
+  ['edge', 'The ingress fails on this node'],
+]);
+
+/** Returns the kind of the node's own fault, if any. An `edge` warning concerns only some apps. */
+function nodeFault(problems) {
+  const faults = problems.filter(({kind, level}) => kind !== 'edge' || level === 'bad');
+  return [...kNodeFaults.keys()].find((kind) => faults.some((problem) => problem.kind === kind));
 }
 
 const detail = (text, since = '') => ({text, since});
@@ -164,12 +186,14 @@ export function health({status, nodes = null, answering, seen}) {
   }
   const appsTitle = failingAppsTitle(status.apps);
   if (found.length > 0 || appsTitle) {
+    const fault = nodeFault(problems);
     const bad = status.apps?.failed > 0 || problems.some((problem) => problem.level === 'bad');
     return {
       level: bad ? 'bad' : 'warn',
       mark: '!',
       kind: bad ? 'unhealthy' : 'degraded',
-      title: appsTitle || (bad ? 'Unhealthy' : 'Degraded'),
+      nodeFault: fault,
+      title: kNodeFaults.get(fault) || appsTitle || (bad ? 'Unhealthy' : 'Degraded'),
       details: found
     };
   }

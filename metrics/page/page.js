@@ -197,7 +197,7 @@ function show(answering) {
       detail.links = [runbookLink()];
   }
   showHealth(summary);
-  showFailingApps(answering ? latest.status.apps?.failing ?? [] : [], apps, latest?.nodes);
+  showFailingApps(answering ? latest.status.apps?.failing ?? [] : [], apps, latest?.nodes, summary.nodeFault);
   byId('fresh').textContent = answering ? 'live' : 'disconnected';
   if (!answering) return;
   showTop(latest);

@@ -70,6 +70,19 @@ for (const width of [360, 1280]) {
   });
 }
 
+test("a node's own fault is the headline, and replaces the rows of the apps that it affects", () => {
+  const lost = appRow('/search', 'search', 1, {status: diagnosis('failed', 'cut_off'), since_seconds: 40});
+  const orders = appRow('/orders', 'orders', 0, {status: diagnosis('failed', 'crash_loop'), since_seconds: 90,
+    callers: ['/shop'], failed_attempts: 60, total_attempts: 60, facts: [{kind: 'refused', failed: 60}]});
+  const problems = [{kind: 'cut_off', level: 'bad', text: 'No other node is reachable', since_seconds: 40}];
+  const responses = minimalApi(undefined, {'/v1/status': {...status(), problems, apps: {total: 2, failed: 2, degraded: 0, failing: [lost, orders]}}});
+  return onPage(responses, {}, async (page) => {
+    await page.locator('#health-title', {hasText: 'This node is partitioned'}).waitFor();
+    assert.deepEqual(await page.locator('#failing-apps a').allTextContents(), ['/orders']);
+    assert.match(await page.textContent('#health'), /No other node.*\/orders.*60 refused/s);
+  });
+});
+
 test("the headline counts an app that only other nodes' clients cannot reach", () => {
   const unreachable = appRow('/orders', 'orders', 1, {status: diagnosis('failed', 'connection_refused'), since_seconds: 40});
   const responses = minimalApi(undefined, {'/v1/status': {...status(), apps: {total: 3, failed: 0, degraded: 0, failing: []}},
