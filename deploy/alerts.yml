@@ -226,12 +226,12 @@ groups:
           __panelId__: "81"
 
       - alert: MusterAppDegraded
-        expr: min by (job, app) (muster_app_fault_start_time_seconds{reason!~"crash_loop|route_errors|drained"})
+        expr: min by (job, app) (muster_app_fault_start_time_seconds{reason!~"crash_loop|route_errors|drained|edge"})
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.app }} has too few usable instances"
-          description: "Instances of this app are missing, unhealthy or unreachable. Run `muster apps` on any node for the cause and the affected callers."
+          summary: "{{ $labels.app }} is degraded or has failed"
+          description: "Instances of this app are missing, unhealthy or unreachable, or one of its VIPs or routes is not served. Run `muster apps` on any node for the cause and the affected callers."
           runbook: "runbook.md#an-app-fails"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#an-app-fails'
           __dashboardUid__: muster

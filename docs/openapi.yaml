@@ -1920,7 +1920,7 @@ components:
         since_seconds: {description: Age of the fault; null unless the app is degraded or has failed., type: [integer, "null"]}
         task_failures: {description: Failed tasks in the current crash loop., type: integer}
         failed_attempts: {description: Refused connections and failed ingress requests., type: integer}
-        total_attempts: {description: All attempts of the same callers since their first failure., type: integer}
+        total_attempts: {description: Refused connections plus all ingress requests since the first failure., type: integer}
         vips: {description: The last known VIP labels., type: array, items: {type: string}}
         callers: {description: Descriptions of the callers whose attempts fail., type: array, items: {type: string}}
         facts:
@@ -1928,18 +1928,20 @@ components:
           type: array
           items:
             type: object
-            required: [app, kind, node, caller, target, detail, failed, total, since_seconds, last_seconds]
+            required: [app, kind, node, caller, target, detail, failed, total, since_seconds, last_seconds, reason, partial]
             properties:
               app: {description: App ID., type: string}
-              kind: {description: The source., type: string, enum: [task_failures, marathon, refused, backends, route]}
+              kind: {description: The source., type: string, enum: [task_failures, marathon, refused, backends, route, unserved, not_queued]}
               node: {description: Address of the node that saw the failures., type: string}
               caller: {description: The refused app or address; empty for processes on the host network., type: string}
-              target: {description: The VIP or route., type: string}
+              target: {description: "The VIP, route or task.", type: string}
               detail: {description: The last error., type: string}
               failed: {description: Number of failed tasks or attempts., type: integer}
               total: {description: Number of attempts., type: integer}
               since_seconds: {description: Age of the first failure., type: integer}
               last_seconds: {description: Age of the last failure., type: integer}
+              reason: {description: The reason code of a `backends` or `unserved` fact., type: string}
+              partial: {description: Whether some clients of the route or app still succeed., type: boolean}
 
     AppLabel:
       description: A valid label that configures muster.

@@ -4,7 +4,6 @@
 #include <fnmatch.h>
 
 #include "api/cluster.hpp"
-#include "api/queries.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
 #include "cli/show/diagnosis.hpp"

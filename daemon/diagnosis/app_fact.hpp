@@ -13,7 +13,7 @@ namespace muster::daemon {
 
 /// Nodes exchange these values, so never renumber them.
 enum class FactKind : std::uint8_t {
-  task_failures = 0,  // tasks have crashed, or were killed for failed health checks
+  task_failures = 0,  // tasks have crashed, or could not be launched
   marathon = 1,       // Marathon explains why tasks are missing
   refused = 2,        // a VIP without backends has refused connections
   backends = 3,       // all backends of a VIP fail the node's connections
@@ -47,6 +47,14 @@ struct AppFact {
   friend bool operator==(const AppFact&, const AppFact&) = default;
 };
 using AppFactList = std::vector<AppFact>;
+
+/// Fewer failures of clients are isolated errors.
+inline constexpr std::uint64_t kMinClientFailures = 10;
+
+/// Returns true if the failures of clients are neither few nor within two samples.
+inline bool is_lasting(const AppFact& fact) noexcept {
+  return fact.failed >= kMinClientFailures && fact.last - fact.first >= std::chrono::seconds{9};
+}
 
 inline bool have_nearly_all_failed(const AppFact& fact) noexcept {
   return fact.failed * 10 >= fact.total * 9;

@@ -15,54 +15,78 @@ constexpr std::int64_t kLaunchDelay = 20;      // a scheduler launches a missing
 constexpr std::int64_t kRestartDelay = 60;     // a deployment that stops all tasks takes less
 constexpr std::int64_t kSlowStartDelay = 600;  // a new task may start this slowly
 constexpr std::int64_t kCrashMemory = 60;      // a complete app has recovered after this long
-constexpr std::int64_t kSettleTime = 15;       // exceeds the delay of facts from other nodes
-constexpr std::uint64_t kFailedRoutePercent = 90;
+constexpr std::int64_t kSettleTime = AppTracker::kSettleTime.count();
+constexpr std::int64_t kRecentRefusal = 10;  // two samples
+/// A failure has the time of its sample, which is up to this much later.
+constexpr std::chrono::seconds kSampleLag{7};
 
-std::int64_t age_of(TimePoint then, TimePoint now) {
-  return std::chrono::duration_cast<std::chrono::seconds>(now - then).count();
+std::string describe_caller(const AppFact& fact) {
+  if (fact.kind == FactKind::route) return "ingress clients on " + fact.node;
+  return fact.caller.empty() ? "host processes on " + fact.node : fact.caller;
 }
 
-std::string describe_caller(const api::AppFact& fact) {
-  if (fact.kind == "route") return "ingress clients on " + fact.node;
-  return fact.caller.empty() ? "host processes on " + fact.node : fact.caller;
+bool counts_clients(const AppFact& fact) {
+  return fact.kind == FactKind::refused || fact.kind == FactKind::route;
+}
+
+Severity severity_of(bool serves) {
+  return serves ? Severity::degraded : Severity::failed;
+}
+
+std::string describe_age(std::int64_t seconds) {
+  return seconds < 120 ? std::to_string(seconds) + " s ago"
+                       : std::to_string(seconds / 60) + " min ago";
 }
 
 class AppAssessment {
  public:
-  AppAssessment(const TrackedApp& app, std::vector<api::AppFact> facts, TimePoint now)
+  AppAssessment(const TrackedApp& app, const AppFactList& facts, const HealthContext& context)
       : app_{app},
-        now_{now},
-        health_{.usable = app.usable, .wanted = app.wanted(), .facts = std::move(facts)} {}
+        facts_{facts},
+        context_{context},
+        health_{.usable = app.usable, .wanted = app.wanted()} {}
 
   /// The order of the checks is the order of faults that are equally serious.
-  api::AppHealth run(const std::set<AgentId>& lost_agents,
-                     const std::set<TaskKey>& canceled_tasks) {
+  api::AppHealth run() {
     for (const auto& entry : app_.vips) health_.vips.push_back(vip_label(entry.first));
-    add_callers();
+    add_facts();
     if (app_.configured == 0U) {
-      if (!app_.is_up) set_inactive(Reason::suspended, "the app is suspended or deleted");
+      if (app_.is_up) return std::move(health_);
+      set_inactive(Reason::suspended,
+                   (app_.is_deleted ? "the app was deleted " : "the app was scaled to zero ") +
+                       describe_age(age(app_.configured_at)));
       return std::move(health_);
     }
-    for (const api::AppFact& fact : health_.facts) {
-      if (fact.kind == "task_failures") check_crashes(fact);
+    for (const AppFact& fact : facts_) {
+      if (fact.kind != FactKind::task_failures) continue;
+      check_crashes(fact.failed, fact.first, fact.last, "the last with " + fact.detail);
     }
-    if (app_.incomplete_since) check_instances(lost_agents, canceled_tasks);
-    for (const api::AppFact& fact : health_.facts) {
-      if (fact.kind == "backends" && app_.is_up) check_backends(fact);
-      if (fact.kind == "route") check_route(fact);
+    if (const auto& kills = app_.health_kills; kills.is_loop()) {
+      check_crashes(kills.count, kills.first, kills.last, "each killed after failed health checks");
     }
-    for (const api::AppFact& fact : health_.facts) {
-      if (fact.kind != "marathon" || !health_.since_seconds) continue;
-      health_.status.cause += "; " + fact.detail;
+    if (app_.incomplete_since) check_instances();
+    for (const AppFact& fact : facts_) {
+      if (fact.kind != FactKind::marathon || !health_.since_seconds) continue;
+      if (health_.status.reason != "cut_off") health_.status.cause += "; " + fact.detail;
+    }
+    if (app_.is_up) check_traffic();
+    check_flapping();
+    for (const AppFact& fact : facts_) {
+      if (app_.is_up && group_of(fact.reason) == ReasonGroup::label) check_unserved(fact);
     }
     return std::move(health_);
   }
 
  private:
-  void add_callers() {
+  std::int64_t age(TimePoint then) const {
+    return std::max<std::int64_t>((context_.now - then) / std::chrono::seconds{1}, 0);
+  }
+
+  void add_facts() {
     std::set<std::string> callers;
-    for (const api::AppFact& fact : health_.facts) {
-      if (fact.kind != "refused" && fact.kind != "route") continue;
+    for (const AppFact& fact : facts_) {
+      health_.facts.push_back(to_api(fact, context_.now));
+      if (!counts_clients(fact)) continue;
       health_.failed_attempts += fact.failed;
       health_.total_attempts += fact.total;
       callers.insert(describe_caller(fact));
@@ -76,27 +100,28 @@ class AppAssessment {
     }
   }
 
-  void add_fault(api::Diagnosis status, std::int64_t age) {
+  void add_fault(api::Diagnosis status, TimePoint start) {
     if (health_.since_seconds && (health_.status.has_failed() || !status.has_failed())) return;
     health_.status = std::move(status);
-    health_.since_seconds = age;
+    health_.since_seconds = age(start);
   }
 
-  bool has_just_started() const { return age_of(app_.up_or_down_since, now_) < kSettleTime; }
-
-  /// A crash loop lasts while the scheduler's backoff keeps the failed instances missing.
-  void check_crashes(const api::AppFact& fact) {
-    const bool is_waiting = app_.incomplete_since &&
-                            fact.last_seconds <= age_of(*app_.incomplete_since, now_) + kSettleTime;
-    if (fact.last_seconds >= kCrashMemory && !is_waiting) return;
-    health_.task_failures = std::max(health_.task_failures, fact.failed);
+  /// A crash loop lasts while the scheduler's backoff keeps the failed instances missing. Without
+  /// the scheduler's count, only clients show that the app has not been deleted.
+  void check_crashes(std::uint64_t count, TimePoint first, TimePoint last,
+                     const std::string& detail) {
+    const bool is_wanted = app_.configured || app_.tasks > 0 || !health_.callers.empty();
+    const bool is_waiting = is_wanted && app_.incomplete_since &&
+                            age(last) <= age(*app_.incomplete_since) + kSettleTime;
+    if (age(last) >= (is_waiting ? AppTracker::kMaxLoopPeriod.count() : kCrashMemory)) return;
+    health_.task_failures = std::max(health_.task_failures, count);
     health_.wanted = std::max<std::uint64_t>(health_.wanted, 1);
     // A task without a health check is usable for a moment before each crash.
-    const bool serves = app_.is_up && !has_just_started();
-    add_fault(diagnosis(serves ? Severity::degraded : Severity::failed, Reason::crash_loop,
-                        "tasks keep failing: " + plural(fact.failed, "failure") +
-                            ", the last with " + fact.detail),
-              fact.since_seconds);
+    const bool serves =
+        app_.healthy > 0 || (app_.is_up && age(app_.up_or_down_since) >= kSettleTime);
+    add_fault(diagnosis(severity_of(serves), Reason::crash_loop,
+                        "tasks keep failing: " + plural(count, "failure") + ", " + detail),
+              first);
   }
 
   /// Returns true if the missing instances can no longer be part of a normal deployment.
@@ -104,77 +129,164 @@ class AppAssessment {
     if (app_.faulty > 0) return true;
     // Without a usable task, the canceled ones receive the traffic as last resorts.
     if (app_.is_up && reasons.contains(Reason::readiness_canceled)) return true;
-    if (reasons.empty() && age_of(app_.changed_at, now_) >= kLaunchDelay) return true;
+    if (reasons.empty() && age(app_.changed_at) >= kLaunchDelay) return true;
     const bool is_outage = !app_.is_up && (app_.has_served || reasons.contains(Reason::unhealthy));
-    return age_of(std::max(*app_.incomplete_since, app_.progress_at), now_) >=
+    return age(std::max(*app_.incomplete_since, app_.progress_at)) >=
            (is_outage ? kRestartDelay : kSlowStartDelay);
   }
 
-  void check_instances(const std::set<AgentId>& lost_agents,
-                       const std::set<TaskKey>& canceled_tasks) {
+  void check_instances() {
     std::map<Reason, std::uint64_t> reasons;
     bool serves = app_.is_up;
     for (const auto& [key, task] : app_.impaired) {
-      if (task.reason >= Reason::no_tasks) continue;  // a label error
+      if (group_of(task.reason) == ReasonGroup::label) continue;  // the task is usable
       const bool is_canceled =
-          task.reason == Reason::health_pending && canceled_tasks.contains(key);
+          task.reason == Reason::health_pending && context_.canceled_tasks.contains(key);
       ++reasons[is_canceled ? Reason::readiness_canceled : task.reason];
-      serves =
-          serves || (task.reason == Reason::agent_unreachable && lost_agents.contains(task.agent));
+      serves |=
+          task.reason == Reason::agent_unreachable && context_.lost_agents.contains(task.agent);
     }
     if (reasons.empty() && !app_.configured) {
-      return set_inactive(Reason::no_tasks, "the app's tasks have ended");
+      return set_inactive(Reason::no_tasks,
+                          "the app's last task ended " + describe_age(age(app_.changed_at)));
+    }
+    if (app_.may_await_deployment() &&
+        std::ranges::count(facts_, FactKind::not_queued, &AppFact::kind) > 0) {
+      if (app_.is_up) return;
+      return set_inactive(Reason::starting, "the app waits for an earlier step of its deployment");
     }
     const Reason missing = app_.is_up ? Reason::instances_missing : Reason::no_tasks;
-    const Reason reason = reasons.empty() ? missing : reasons.begin()->first;
+    Reason reason = reasons.empty() ? missing : reasons.begin()->first;
     std::string cause = join(reasons, "; ", [](const auto& entry) {
       return std::string{condition_text(entry.first)} + " (" + plural(entry.second, "task") + ')';
     });
     if (cause.empty()) cause = app_.is_up ? "the other tasks are missing" : "no task is running";
+    if (reason == Reason::host_down && context_.is_partitioned) {
+      reason = Reason::cut_off;
+      cause = "this node is partitioned from the hosts of the app's tasks";
+    }
     if (is_overdue(reasons)) {
-      add_fault(diagnosis(serves ? Severity::degraded : Severity::failed, reason, cause),
-                age_of(app_.is_up ? *app_.incomplete_since : app_.up_or_down_since, now_));
+      add_fault(diagnosis(severity_of(serves), reason, cause),
+                app_.is_up ? *app_.incomplete_since : app_.up_or_down_since);
     } else if (!app_.is_up) {
       set_inactive(reason, cause);
     }
   }
 
-  void check_backends(const api::AppFact& fact) {
-    const bool refuses = fact.detail == "refused";
-    add_fault(diagnosis(Severity::failed,
-                        refuses ? Reason::connection_refused : Reason::connection_timeout,
-                        "the tasks run, but all connections from " + fact.node + " to " +
-                            fact.target + (refuses ? " are refused" : " time out")),
-              fact.since_seconds);
+  /// Finds out whether clients reach the usable instances. Causes come before their symptoms.
+  void check_traffic() {
+    for (const AppFact& fact : facts_) {
+      if (fact.kind != FactKind::unserved || group_of(fact.reason) == ReasonGroup::label) continue;
+      fact.reason == Reason::container_closed ? check_closed(fact) : check_unserved(fact);
+    }
+    for (const AppFact& fact : facts_) {
+      if (is_resolved(app_, fact, context_.now)) continue;
+      if (fact.kind == FactKind::refused && is_lasting(fact)) check_refusals(fact);
+      if (fact.kind == FactKind::backends) check_backends(fact);
+      if (fact.kind == FactKind::route) check_route(fact);
+    }
   }
 
-  /// The clients' errors from a time without usable instances say nothing about the current ones.
-  void check_route(const api::AppFact& fact) {
-    const bool is_outdated = age_of(app_.up_or_down_since, now_) < fact.last_seconds + kSettleTime;
-    if (!app_.is_up || is_outdated) return;
+  bool do_all_edge_nodes_report(Reason reason) const {
+    return std::ranges::all_of(context_.edge_nodes, [&](const std::string& node) {
+      return std::ranges::any_of(
+          facts_, [&](const AppFact& fact) { return fact.reason == reason && fact.node == node; });
+    });
+  }
+
+  void check_unserved(const AppFact& fact) {
+    if (fact.reason == Reason::ok) return;  // the code of a later version
+    if (fact.reason == Reason::no_edge_group && !do_all_edge_nodes_report(fact.reason)) return;
+    bool serves = fact.is_partial;
+    std::string subject;
+    if (fact.reason == Reason::edge) {
+      serves |= !do_all_edge_nodes_report(fact.reason);
+      subject = "the ingress on " + fact.node + ": ";
+    } else if (group_of(fact.reason) == ReasonGroup::route) {
+      subject = "route " + fact.target + " on " + fact.node + ": ";
+    }
+    add_fault(diagnosis(severity_of(serves), fact.reason, subject + fact.detail), fact.first);
+  }
+
+  void check_closed(const AppFact& fact) {
+    const auto closed =
+        static_cast<std::uint64_t>(std::ranges::count(facts_, fact.reason, &AppFact::reason));
+    add_fault(diagnosis(severity_of(closed < app_.usable), fact.reason,
+                        plural(closed, "instance is", "instances are") + " closed, because " +
+                            fact.detail),
+              fact.first);
+  }
+
+  void check_refusals(const AppFact& fact) {
+    const Severity severity = severity_of(age(fact.last) >= kRecentRefusal);
+    if (std::ranges::count(health_.vips, fact.target) == 0) {
+      add_fault(diagnosis(severity, Reason::vip_removed,
+                          "clients still connect to " + fact.target +
+                              ", which the app no longer declares"),
+                fact.first);
+    } else if (fact.last > app_.progress_at + kSampleLag) {
+      api::Diagnosis status = diagnosis(severity, Reason::connection_refused,
+                                        fact.target + " has no backend on " + fact.node);
+      status.next_step = "Run `muster vip " + fact.target + "` on that node";
+      add_fault(std::move(status), fact.first);
+    }
+  }
+
+  void check_backends(const AppFact& fact) {
+    const bool refuses = fact.reason == Reason::connection_refused;
+    add_fault(diagnosis(Severity::failed, fact.reason,
+                        "the tasks run, but all connections from " + fact.node + " to " +
+                            fact.target + (refuses ? " are refused" : " time out")),
+              fact.first);
+  }
+
+  void check_route(const AppFact& fact) {
     api::Diagnosis status = assess_route(fact);
     status.cause = "route " + fact.target + " on " + fact.node + ": " + status.cause;
-    add_fault(std::move(status), fact.since_seconds);
+    add_fault(std::move(status), fact.first);
+  }
+
+  /// If clients have failed before and after a recovery, the fault continues through the next one.
+  void check_flapping() {
+    for (const AppFact& fact : facts_) {
+      const auto is_within = [&fact](TimePoint recovery) {
+        return fact.first < recovery + kSampleLag && recovery + kSampleLag < fact.last;
+      };
+      if (!counts_clients(fact) || !is_lasting(fact) ||
+          std::ranges::none_of(app_.recoveries, is_within))
+        continue;
+      add_fault(diagnosis(severity_of(app_.is_up), Reason::unhealthy,
+                          "the app repeatedly loses all usable instances"),
+                fact.first);
+      health_.since_seconds = std::max(*health_.since_seconds, age(fact.first));
+    }
   }
 
   const TrackedApp& app_;
-  TimePoint now_;
+  const AppFactList& facts_;
+  const HealthContext& context_;
   api::AppHealth health_;
 };
 
 }  // namespace
 
-api::AppHealth assess_app(const TrackedApp& app, std::vector<api::AppFact> facts,
-                          const std::set<AgentId>& lost_agents,
-                          const std::set<TaskKey>& canceled_tasks, TimePoint now) {
-  return AppAssessment{app, std::move(facts), now}.run(lost_agents, canceled_tasks);
+api::AppHealth assess_app(const TrackedApp& app, const AppFactList& facts,
+                          const HealthContext& context) {
+  return AppAssessment{app, facts, context}.run();
 }
 
-api::Diagnosis assess_route(const api::AppFact& fact) {
-  const bool has_failed = fact.failed * 100 >= fact.total * kFailedRoutePercent;
-  return diagnosis(has_failed ? Severity::failed : Severity::degraded, Reason::route_errors,
+api::Diagnosis assess_route(const AppFact& fact) {
+  return diagnosis(severity_of(fact.is_partial), Reason::route_errors,
                    std::to_string(fact.failed) + " of " + plural(fact.total, "request") +
                        " have failed with " + fact.detail);
+}
+
+bool is_resolved(const TrackedApp& app, const AppFact& fact, TimePoint now) {
+  if (!app.is_up) return false;
+  const TimePoint last = is_condition(fact.kind) ? now : fact.last;
+  const bool are_all_new = !app.incomplete_since && app.usable_since.front() > fact.first;
+  return last < std::max(app.up_or_down_since, are_all_new ? app.shrunk_at : TimePoint::min()) +
+                    kSampleLag;
 }
 
 bool has_vip_outage(const TrackedApp& app, const api::AppHealth& health) {
@@ -202,7 +314,10 @@ std::vector<std::string> find_failed_routes(const std::map<std::string, api::App
   for (const auto& [id, health] : apps) {
     if (!health.status.has_failed()) continue;  // for example, the app is suspended
     for (const api::AppFact& fact : health.facts) {
-      if (fact.kind != "route" || fact.node != node || !assess_route(fact).has_failed()) continue;
+      // The edge node has other problems for the other routes that it does not serve.
+      const bool is_route =
+          fact.kind == "route" || (fact.reason == "label_invalid" && !fact.target.empty());
+      if (!is_route || fact.node != node || fact.partial) continue;
       routes.push_back(fact.target + " (" + id + ')');
     }
   }

@@ -6,21 +6,32 @@
 #include <vector>
 
 #include "api/diagnosis.hpp"
+#include "daemon/diagnosis/app_fact.hpp"
 #include "daemon/diagnosis/app_tracker.hpp"
 #include "daemon/health/health.hpp"
 
 // The health record of an app, as pure functions.
 namespace muster::daemon {
 
-/// `facts` are about this app, from any node. `lost_agents` are unreachable for Mesos although
-/// their hosts are not known to be down, so their tasks may still serve. `canceled_tasks` is the
-/// result of Scheduler::canceled_tasks().
-api::AppHealth assess_app(const TrackedApp& app, std::vector<api::AppFact> facts,
-                          const std::set<AgentId>& lost_agents,
-                          const std::set<TaskKey>& canceled_tasks, TimePoint now);
+/// The inputs that are the same for all apps.
+struct HealthContext {
+  TimePoint now;
+  /// Unreachable for Mesos, but their hosts are not known to be down, so their tasks may serve.
+  std::set<AgentId> lost_agents = {};
+  std::set<TaskKey> canceled_tasks = {};  // see Scheduler::canceled_tasks()
+  std::set<std::string> edge_nodes = {};  // the addresses of those that serve
+  bool is_partitioned = false;            // this node
+};
+
+/// Returns the verdict that all commands, the status page and the alerts show. `facts` are about
+/// this app, from any node.
+api::AppHealth assess_app(const TrackedApp& app, const AppFactList& facts,
+                          const HealthContext& context);
 
 /// Returns the status of a route from a fact of kind `route`.
-api::Diagnosis assess_route(const api::AppFact& fact);
+api::Diagnosis assess_route(const AppFact& fact);
+/// Returns true if the tasks that these failures concern have since recovered or been replaced.
+bool is_resolved(const TrackedApp& app, const AppFact& fact, TimePoint now);
 
 /// Returns true if the app has been unable to serve for long enough to report its VIPs.
 bool has_vip_outage(const TrackedApp& app, const api::AppHealth& health);
@@ -29,7 +40,7 @@ bool has_vip_outage(const TrackedApp& app, const api::AppHealth& health);
 using VipOutageTimes = std::map<std::string, TimePoint>;
 void check_vip_outages(const VipOutageTimes& outages, HealthReport& report);
 
-/// Returns the routes of failed apps that fail nearly all requests on this edge node.
+/// Returns the routes of failed apps on which this edge node fails nearly all requests.
 std::vector<std::string> find_failed_routes(const std::map<std::string, api::AppHealth>& apps,
                                             const std::string& node);
 /// Call it after check_edge(), because a report has only one finding of the kind `edge`.

@@ -41,12 +41,16 @@ void AppMetrics::update(const std::map<std::string, api::AppHealth>& apps, const
                             "Connections to an app's VIP that this node has refused in an outage");
   auto vips = new_family("muster_app_vip_info", "1 for each VIP name of an app");
   auto exported = convert_all(apps, [](const auto& entry) { return &entry; });
-  std::ranges::stable_sort(exported, {}, [](auto* entry) { return !entry->second.since_seconds; });
+  std::ranges::stable_sort(exported, {}, [](auto* entry) {
+    return std::pair{!entry->second.status.has_failed(), !entry->second.since_seconds};
+  });
   for (const auto* entry : std::span{exported}.first(std::min(exported.size(), kMaxApps))) {
     const auto& [app, health] = *entry;
     add_series(usable, app, health.usable);
     add_series(wanted, app, health.wanted);
-    if (health.since_seconds) {
+    // A label that costs the app no traffic is not worth an alert.
+    const bool is_label = group_of(parse_reason(health.status.reason)) == ReasonGroup::label;
+    if (health.since_seconds && (health.status.has_failed() || !is_label)) {
       add_series(start, app, unix_time - *health.since_seconds,
                  {{"state", health.status.state}, {"reason", health.status.reason}});
     }

@@ -63,12 +63,19 @@ class AppDiagnosis {
     for (const AppFacts::Part& part : facts_.parts) {
       for (const api::Diagnosis& label : part.facts.labels) add(label);
     }
-    add_health();
+    // The other findings replace a verdict with the same reason, because they name the instances.
+    const std::string& reason = facts_.health.status.reason;
+    if (group_of(parse_reason(reason)) == ReasonGroup::missing_tasks) add_health();
     add_vips();
     add_routes();
     add_instances();
     check_edge_group();
     add_policy();
+    add_health();
+    if (facts_.health.since_seconds && facts_.node.problems.empty()) {
+      std::ranges::stable_partition(app_.findings,
+                                    [&](const auto& one) { return one.reason == reason; });
+    }
     app_.labels = describe_labels(facts_.tasks);
     if (facts_.naming) app_.names = describe_names(facts_.tasks, *facts_.naming, facts_.domain);
     std::ranges::stable_sort(app_.findings, {}, rank_of);
@@ -90,13 +97,9 @@ class AppDiagnosis {
     if (std::ranges::none_of(app_.findings, repeats)) add(finding);
   }
 
-  /// Adds the faults that the current tasks do not show, unless the node's state may be outdated.
+  /// Adds the app's verdict, unless the node's state may be outdated.
   void add_health() {
-    const Reason reason = parse_reason(facts_.health.status.reason);
-    const bool lacks_tasks = reason >= Reason::no_tasks && reason <= Reason::instances_missing;
-    if (lacks_tasks && facts_.health.since_seconds && facts_.node.problems.empty()) {
-      add(facts_.health.status);
-    }
+    if (facts_.health.since_seconds && facts_.node.problems.empty()) add_once(facts_.health.status);
   }
 
   void add_vips() {
@@ -130,7 +133,7 @@ class AppDiagnosis {
       const api::Diagnosis finding = with_subject(
           "route " + join(route.routes) + " on " + some_of(route.nodes, kMaxNamedNodes),
           route.status);
-      if (parse_reason(finding.reason) >= Reason::route_shadowed) {
+      if (group_of(parse_reason(finding.reason)) == ReasonGroup::route) {
         add(finding);
       } else {
         add_once(finding);
@@ -174,6 +177,8 @@ class AppDiagnosis {
     if (app_.instances.size() > kMaxInstances) app_.instances.resize(kMaxInstances);
     if (facts_.is_suspended && facts_.tasks.empty()) {
       add_once(diagnosis(Severity::inactive, Reason::suspended, "the app has no instances"));
+    } else if (facts_.tasks.empty() && facts_.health.status.reason == "starting") {
+      add_once(facts_.health.status);
     } else if (!facts_.tasks.empty() || !blame_outdated_state()) {
       api::Diagnosis verdict = tally.verdict("instance");
       facts_.node.add_inspection(facts_.node.inspected_endpoint, verdict);
@@ -194,29 +199,12 @@ class AppDiagnosis {
     return true;
   }
 
-  /// Without edge nodes, the labels are meant for another load balancer, such as marathon-lb.
   void check_edge_group() {
     std::set<std::string> served;
     for (const AppFacts::Part& part : facts_.parts) {
       served.insert(part.facts.edge_groups.begin(), part.facts.edge_groups.end());
     }
-    if (!app_.routes.empty() || served.empty() || served.contains("*")) return;
-    const std::set<std::string> wanted = edge_groups_of(facts_.tasks);
-    if (wanted.empty() && !has_virtual_host(facts_.tasks)) return;
-    if (std::ranges::any_of(wanted, [&](const auto& group) { return served.contains(group); })) {
-      return;
-    }
-    const std::vector<std::string> known{served.begin(), served.end()};
-    // marathon-lb's two conventional groups resemble each other.
-    const bool is_mistake =
-        wanted.empty() || (!wanted.contains("internal") && !wanted.contains("external") &&
-                           nearest(*wanted.begin(), known));
-    const std::string cause = wanted.empty()
-                                  ? "it has no HAPROXY_GROUP"
-                                  : "its HAPROXY_GROUP is " + in_quotes(join(wanted, ","));
-    add(diagnosis(
-        is_mistake ? Severity::failed : Severity::inactive, Reason::no_edge_group,
-        "the ingress ignores the app: " + cause + ", and the edge nodes serve " + join(known)));
+    if (app_.routes.empty()) add(diagnose_edge_group(facts_.tasks, served));
   }
 
   void add_policy() {
@@ -275,6 +263,26 @@ api::Diagnosis diagnose_label(const mesos::LabelErrors::Error& error) {
   }
   const Reason reason = error.kind == "vip_policy" ? Reason::label_invalid : Reason::label_warning;
   return diagnosis(Severity::degraded, reason, error.text);
+}
+
+api::Diagnosis diagnose_edge_group(const TaskList& tasks, const std::set<std::string>& served) {
+  // Without edge nodes, the labels are meant for another load balancer, such as marathon-lb.
+  if (served.empty() || served.contains("*")) return {};
+  const std::set<std::string> wanted = edge_groups_of(tasks);
+  if (wanted.empty() && !has_virtual_host(tasks)) return {};
+  if (std::ranges::any_of(wanted, [&](const auto& group) { return served.contains(group); })) {
+    return {};
+  }
+  const std::vector<std::string> known{served.begin(), served.end()};
+  // marathon-lb's two conventional groups resemble each other.
+  const bool is_mistake =
+      wanted.empty() || (!wanted.contains("internal") && !wanted.contains("external") &&
+                         nearest(*wanted.begin(), known));
+  const std::string cause = wanted.empty() ? "it has no HAPROXY_GROUP"
+                                           : "its HAPROXY_GROUP is " + in_quotes(join(wanted, ","));
+  return diagnosis(
+      is_mistake ? Severity::failed : Severity::inactive, Reason::no_edge_group,
+      "the ingress ignores the app: " + cause + ", and the edge nodes serve " + join(known));
 }
 
 }  // namespace muster::daemon

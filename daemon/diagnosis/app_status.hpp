@@ -39,5 +39,7 @@ api::App diagnose_app(const AppFacts& facts);
 
 /// Returns the verdict on a label that the Mesos parser has ignored.
 api::Diagnosis diagnose_label(const mesos::LabelErrors::Error& error);
+/// Returns the verdict on the tasks' HAPROXY_GROUP, if edge nodes serve these groups.
+api::Diagnosis diagnose_edge_group(const TaskList& tasks, const std::set<std::string>& served);
 
 }  // namespace muster::daemon

@@ -1,76 +1,92 @@
 #include "daemon/diagnosis/local_app_facts.hpp"
 
 #include <algorithm>
-#include <array>
 
 namespace muster::daemon {
 namespace {
 
 using namespace std::chrono_literals;
 
-struct FactRule {
-  std::string_view kind;
-  Duration lifetime;  // after the last failure
-  std::uint64_t min_failures = 0;
-  Duration min_span{0};
-};
-constexpr std::array kFactRules{
-    // Marathon waits up to 5 minutes between launches. Simultaneous failures are no loop.
-    FactRule{"task_failures", 6min, 3, 4s},
-    FactRule{"route", 30s, 5},
-    FactRule{"refused", 30s},
-    FactRule{"marathon", 12s},  // sampled every 5 s for as long as it applies
-    // Ends with the first sample without it. A new task may need some time to open its port.
-    FactRule{"backends", 1s, 0, 24s},
-};
-/// A smaller share of failures is the normal noise of a route.
-constexpr std::uint64_t kMinFailedPercent = 10;
-/// A sample of this size with a smaller share proves that the route has recovered.
-constexpr std::uint64_t kMinGoodSample = 5;
-
-const FactRule& rule_of(const api::AppFact& fact) {
-  return *std::ranges::find(kFactRules, fact.kind, &FactRule::kind);
+/// Returns how long a fact outlives its last failure or sample.
+Duration lifetime_of(FactKind kind) {
+  if (kind == FactKind::task_failures) return 6min;  // Marathon's backoff is up to 5 minutes
+  return kind == FactKind::backends ? 1s : 30s;      // 1 s: until the first sample without it
 }
 
-bool is_noise(const api::AppFact& fact) {
-  return fact.failed * 100 < fact.total * kMinFailedPercent;
+bool is_reportable(const AppFact& fact) {
+  const auto span = fact.last - fact.first;
+  switch (fact.kind) {
+    case FactKind::task_failures:  // simultaneous failures are no loop
+      return fact.failed >= 3 && span >= 4s;
+    case FactKind::route:
+      return is_lasting(fact);
+    case FactKind::backends:  // a new task may need some time to open its port
+      return span >= 24s;
+    case FactKind::unserved:  // HAProxy restarts sooner; network policy has its own delay
+      return span >= 14s || fact.reason == Reason::container_closed;
+    default:
+      return true;
+  }
+}
+
+/// Less than 10% of failures is normal for a route.
+bool is_noise(const AppFact& fact) {
+  return fact.failed * 10 < fact.total;
+}
+
+/// Label warnings and the faults of an edge node can affect all apps, and must not displace others.
+bool has_priority(const AppFact& fact) {
+  return fact.kind != FactKind::unserved || (!fact.is_partial && fact.reason != Reason::edge);
 }
 
 }  // namespace
 
-void LocalAppFacts::add(const api::AppFact& sample, TimePoint now) {
+void LocalAppFacts::add(const AppFact& sample, TimePoint now) {
   const auto key = std::tuple{sample.kind, sample.app, sample.target, sample.caller};
-  const auto known = entries_.find(key);
-  if (known == entries_.end()) {
-    if (!is_noise(sample) && entries_.size() < kMaxFacts) entries_[key] = {sample, now, now};
-    return;
+  auto entry = entries_.find(key);
+  if (entry == entries_.end()) {
+    if (is_noise(sample) || entries_.size() >= kMaxFacts) return;
+    entry = entries_.emplace(key, Entry{sample}).first;
+    entry->second.fact.first = now;
+  } else {
+    entry->second.fact.failed += sample.failed;
+    entry->second.fact.total += sample.total;
   }
-  api::AppFact& fact = known->second.fact;
-  fact.failed += sample.failed;
-  fact.total += sample.total;
+  auto& [fact, consecutive] = entry->second;
+  consecutive = have_nearly_all_failed(sample) ? consecutive + sample.failed : 0;
+  fact.is_partial =
+      fact.kind == FactKind::route ? consecutive < kMinClientFailures : sample.is_partial;
   if (!is_noise(sample)) {
     fact.detail = sample.detail;
-    known->second.last = now;
-  } else if (sample.total >= kMinGoodSample || is_noise(fact)) {
-    entries_.erase(known);
+    fact.reason = sample.reason;
+    fact.last = now;
+  } else if (is_noise(fact) && !is_reportable(fact)) {
+    entries_.erase(entry);
   }
+}
+
+void LocalAppFacts::replace(FactKind kind, AppFactList conditions, TimePoint now) {
+  std::ranges::stable_partition(conditions, has_priority);
+  conditions.resize(std::min(conditions.size(), kMaxFacts / 2));
+  // Of several conditions with one key, the first one is added last, and so remains.
+  std::for_each(conditions.rbegin(), conditions.rend(), [&](const auto& one) { add(one, now); });
+  std::erase_if(entries_, [&](const auto& entry) {
+    return entry.second.fact.kind == kind && entry.second.fact.last < now;
+  });
 }
 
 void LocalAppFacts::expire(TimePoint now) {
   std::erase_if(entries_, [now](const auto& entry) {
-    return now - entry.second.last >= rule_of(entry.second.fact).lifetime;
+    return now - entry.second.fact.last >= lifetime_of(entry.second.fact.kind);
   });
 }
 
-std::vector<api::AppFact> LocalAppFacts::list(TimePoint now) const {
-  std::vector<api::AppFact> facts;
+AppFactList LocalAppFacts::list() const {
+  AppFactList facts;
   for (const auto& [key, entry] : entries_) {
-    const FactRule& rule = rule_of(entry.fact);
-    if (entry.fact.failed < rule.min_failures || entry.last - entry.first < rule.min_span) continue;
-    api::AppFact& fact = facts.emplace_back(entry.fact);
-    fact.since_seconds = (now - entry.first) / 1s;
-    fact.last_seconds = (now - entry.last) / 1s;
+    if (is_reportable(entry.fact)) facts.push_back(entry.fact);
   }
+  std::ranges::stable_partition(facts, has_priority);
   return facts;
 }
 

@@ -3,10 +3,8 @@
 #include <map>
 #include <string>
 #include <tuple>
-#include <vector>
 
-#include "api/diagnosis.hpp"
-#include "base/time.hpp"
+#include "daemon/diagnosis/app_fact.hpp"
 
 namespace muster::daemon {
 
@@ -16,20 +14,21 @@ class LocalAppFacts {
  public:
   static constexpr std::size_t kMaxFacts = 2'000;
 
-  /// Adds the counts since the previous call. Of the other members, it reads the strings.
-  void add(const api::AppFact& sample, TimePoint now);
+  /// Adds the counts since the previous call. Ignores the sample's times.
+  void add(const AppFact& sample, TimePoint now);
+  /// Replaces the conditions of one kind. Those that continue keep their start.
+  void replace(FactKind kind, AppFactList conditions, TimePoint now);
   void expire(TimePoint now);
-  /// Returns the facts that are more than isolated failures.
-  std::vector<api::AppFact> list(TimePoint now) const;
+  /// Returns the facts that are more than isolated failures, the least important last.
+  AppFactList list() const;
 
  private:
   struct Entry {
-    api::AppFact fact;
-    TimePoint first;
-    TimePoint last;
+    AppFact fact;
+    std::uint64_t consecutive_failures = 0;  // since the last sample with successes
   };
   /// By kind, app, target and caller.
-  std::map<std::tuple<std::string, std::string, std::string, std::string>, Entry> entries_;
+  std::map<std::tuple<FactKind, std::string, std::string, std::string>, Entry> entries_;
 };
 
 }  // namespace muster::daemon

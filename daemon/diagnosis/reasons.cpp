@@ -13,64 +13,91 @@ constexpr std::size_t kMaxNamedInstances = 3;
 
 struct ReasonText {
   std::string_view code;
+  ReasonGroup group;
   std::string_view condition;  // of an instance
   std::string_view next_step;
 };
 
 /// In the order of Reason.
 constexpr std::array<ReasonText, static_cast<std::size_t>(kLastReason) + 1> kReasonTexts{{
-    {"ok", "", ""},
-    {"host_down", "the host is down",
+    {"ok", ReasonGroup::other, "", ""},
+    {"host_down", ReasonGroup::task_fault, "the host is down",
      "Start the host or restore its network connection; `muster members` lists all nodes"},
-    {"connection_refused", "the task runs, but its port refuses connections",
+    {"connection_refused", ReasonGroup::task_fault,
+     "the task runs, but its port refuses connections",
      "Make the app listen on the task's port, on all addresses: $PORT0 on the host network, or "
      "else the container port. If it does, look for a firewall rule that rejects the port"},
-    {"connection_timeout", "the task runs, but connections from this node time out",
+    {"connection_timeout", ReasonGroup::task_fault,
+     "the task runs, but connections from this node time out",
      "Run the same trace on the task's node, which checks that host. If it passes, allow the "
      "traffic in the firewalls between the nodes, and check that the app is not overloaded"},
-    {"agent_unreachable", "the Mesos master cannot reach the task's agent",
+    {"agent_unreachable", ReasonGroup::task_fault, "the Mesos master cannot reach the task's agent",
      "Start the Mesos agent on that host, or restore its connection to the master"},
-    {"unhealthy", "the health check fails", "Read the task's log, and test its health check"},
-    {"drained", "an operator has drained the task", "Run `muster undrain TASK`"},
-    {"vip_shadowed", "a static VIP ([[vip]]) has this name, so tasks cannot use it",
+    {"unhealthy", ReasonGroup::task_fault, "the health check fails",
+     "Read the task's log, and test its health check"},
+    {"drained", ReasonGroup::task_fault, "an operator has drained the task",
+     "Run `muster undrain TASK`"},
+    {"vip_shadowed", ReasonGroup::task_fault,
+     "a static VIP ([[vip]]) has this name, so tasks cannot use it",
      "Rename the app's VIP, or remove the [[vip]] entry"},
-    {"backend_rejected", "the load balancer does not accept the task's address",
+    {"backend_rejected", ReasonGroup::task_fault,
+     "the load balancer does not accept the task's address",
      "Read the reason in `journalctl -u muster`"},
-    {"readiness_canceled", "the task was not ready when its deployment was canceled",
+    {"readiness_canceled", ReasonGroup::task_fault,
+     "the task was not ready when its deployment was canceled",
      "Restart the task, because Marathon will not repeat its readiness check"},
-    {"health_pending", "the first health check has not passed yet",
+    {"health_pending", ReasonGroup::task_transition, "the first health check has not passed yet",
      "Wait. If this lasts, check the port and path of the health check"},
-    {"starting", "the task is not running yet",
+    {"starting", ReasonGroup::task_transition, "the task is not running yet",
      "Wait. If this lasts, read the task's log in the Mesos UI"},
-    {"stopping", "the task is being killed", "Wait for the scheduler to replace the task"},
-    {"superseded", "a newer instance has superseded the task (MUSTER_SINGLE)",
+    {"stopping", ReasonGroup::task_transition, "the task is being killed",
+     "Wait for the scheduler to replace the task"},
+    {"superseded", ReasonGroup::task_transition,
+     "a newer instance has superseded the task (MUSTER_SINGLE)",
      "Check why the newest instance does not run"},
-    {"replaced", "the task is unreachable from Mesos, and was replaced",
+    {"replaced", ReasonGroup::task_transition,
+     "the task is unreachable from Mesos, and was replaced",
      "Check why its replacement does not run"},
-    {"kernel_pending", "the kernel has not been updated yet",
+    {"kernel_pending", ReasonGroup::task_transition, "the kernel has not been updated yet",
      "Wait. If this lasts, see the lb line of `muster status`"},
-    {"no_tasks", "", "Check the app's deployment and its last task failure in the scheduler"},
-    {"crash_loop", "", "Read the log of a failed task in the Mesos UI, or roll the app back"},
-    {"instances_missing", "", "Check in the scheduler why it does not launch the tasks"},
-    {"suspended", "", "Scale the app up"},
-    {"label_invalid", "", "Correct the label and redeploy the app"},
-    {"label_misspelled", "", "Correct the label's name and redeploy the app"},
-    {"label_warning", "", "If this is not intended, change the label and redeploy the app"},
-    {"policy_denied", "",
+    {"no_tasks", ReasonGroup::missing_tasks, "",
+     "Check the app's deployment and its last task failure in the scheduler"},
+    {"crash_loop", ReasonGroup::missing_tasks, "",
+     "Read the log of a failed task in the Mesos UI, or roll the app back"},
+    {"instances_missing", ReasonGroup::missing_tasks, "",
+     "Check in the scheduler why it does not launch the tasks"},
+    {"suspended", ReasonGroup::other, "", "Scale the app up"},
+    {"label_invalid", ReasonGroup::label, "", "Correct the label and redeploy the app"},
+    {"label_misspelled", ReasonGroup::label, "", "Correct the label's name and redeploy the app"},
+    {"label_warning", ReasonGroup::label, "",
+     "If this is not intended, change the label and redeploy the app"},
+    {"policy_denied", ReasonGroup::other, "",
      "If the caller is legitimate, add its group to the target's MUSTER_ALLOW; `muster policy "
      "suggest APP` prints the entries. If the caller is Marathon's health check, add its address "
      "to "
      "policy.always"},
-    {"vip_rejected", "", "Use a named VIP, or an address that the cluster does not use"},
-    {"kernel_rejected", "", "Read the reason in `journalctl -u muster`"},
-    {"lb_disabled", "", "See the lb line of `muster status`, or use another node"},
-    {"no_edge_group", "", "Set the app's HAPROXY_GROUP to one of the groups in edge.groups"},
-    {"route_shadowed", "",
+    {"container_closed", ReasonGroup::other, "", "Run `muster policy` on the task's node"},
+    {"vip_removed", ReasonGroup::other, "",
+     "Restore the app's VIP label, or move the callers to its current VIP"},
+    {"vip_rejected", ReasonGroup::other, "",
+     "Use a named VIP, or an address that the cluster does not use"},
+    {"kernel_rejected", ReasonGroup::other, "", "Read the reason in `journalctl -u muster`"},
+    {"lb_disabled", ReasonGroup::other, "",
+     "See the lb line of `muster status`, or use another node"},
+    {"no_edge_group", ReasonGroup::other, "",
+     "Set the app's HAPROXY_GROUP to one of the groups in edge.groups"},
+    {"route_shadowed", ReasonGroup::route, "",
      "Give the apps different hosts, paths or ports, or raise this app's "
      "HAPROXY_0_BACKEND_WEIGHT"},
-    {"route_rejected", "", "Correct the app's labels; `muster edge` on an edge node has details"},
-    {"route_errors", "", "Run `muster trace URL` on the edge node, which tests each instance"},
-    {"reload_pending", "", "Wait. If this lasts, run `muster edge` on an edge node"},
+    {"route_rejected", ReasonGroup::route, "",
+     "Correct the app's labels; `muster edge` on an edge node has details"},
+    {"route_errors", ReasonGroup::route, "",
+     "Run `muster trace URL` on the edge node, which tests each instance"},
+    {"reload_pending", ReasonGroup::route, "",
+     "Wait. If this lasts, run `muster edge` on an edge node"},
+    {"edge", ReasonGroup::other, "", "Run `muster status` on that edge node"},
+    {"cut_off", ReasonGroup::other, "",
+     "Restore this node's network connection; see `muster status`"},
 }};
 
 const ReasonText& text_of(Reason reason) noexcept {
@@ -87,6 +114,10 @@ Reason parse_reason(std::string_view code) noexcept {
   const auto found = std::ranges::find(kReasonTexts, code, &ReasonText::code);
   if (found == kReasonTexts.end()) return Reason::ok;
   return static_cast<Reason>(found - kReasonTexts.begin());
+}
+
+ReasonGroup group_of(Reason reason) noexcept {
+  return text_of(reason).group;
 }
 
 std::string_view condition_text(Reason reason) noexcept {

@@ -40,7 +40,9 @@ enum class Reason : std::uint8_t {
   label_misspelled,
   label_warning,
   policy_denied,
+  container_closed,
   // A VIP
+  vip_removed,
   vip_rejected,
   kernel_rejected,
   lb_disabled,
@@ -50,8 +52,21 @@ enum class Reason : std::uint8_t {
   route_rejected,
   route_errors,
   reload_pending,
+  // A node
+  edge,
+  cut_off,
 };
-inline constexpr Reason kLastReason = Reason::reload_pending;
+inline constexpr Reason kLastReason = Reason::cut_off;
+
+enum class ReasonGroup : std::uint8_t {
+  task_fault,       // an instance is out of service unexpectedly
+  task_transition,  // an instance starts or stops, as in any deployment
+  missing_tasks,
+  label,
+  route,
+  other,
+};
+ReasonGroup group_of(Reason reason) noexcept;
 
 std::string_view to_string(Reason reason) noexcept;
 /// Returns Reason::ok for an unknown code.

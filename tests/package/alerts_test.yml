@@ -321,6 +321,7 @@ tests:
       - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/db",state="degraded",reason="unhealthy"}', values: '5x20'}
       - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/api",state="failed",reason="route_errors"}', values: '5x20'}
       - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/web",state="degraded",reason="drained"}', values: '5x20'}
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/www",state="failed",reason="edge"}', values: '5x20'}
       - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/shop",state="degraded",reason="host_down"}', values: '5x5 stale'}
     promql_expr_test:
       - expr: count by (alertname, app) (ALERTS{alertstate="firing", app!=""})

@@ -61,7 +61,7 @@ def test_every_node_names_the_failing_apps(incidents):
     assert (record["status"]["state"], record["usable"], record["wanted"]) == ("degraded", 1, 2)
     done = incidents.muster(3, "apps")
     print(done.stdout, incidents.muster(3, "status").stdout)
-    assert done.returncode == PROBLEM and done.stdout.splitlines()[-1].startswith("/web ")
+    assert done.returncode == PROBLEM and [row for row in done.stdout.splitlines() if row.startswith("/")][-1].startswith("/web ")
 
 
 def test_refusals_are_attributed_to_the_node_that_saw_them(incidents):
@@ -121,3 +121,7 @@ def test_apps_whose_tasks_never_fail(incidents):
 def test_partitioned_node_does_not_blame_the_other_hosts(incidents):
     with incidents.disconnected(3):
         wait_until(lambda: failing(incidents, 3).get("/web") == "cut_off", detail=lambda: failing(incidents, 3))
+        wait_until(lambda: incidents.has_problem(3, "cut_off"))
+        faults, table = incidents.muster(3, "apps").stdout.split("\nAPP ")
+        print(faults, table)
+        assert faults.count("[cut_off]") == 1 and "partitioned" not in table

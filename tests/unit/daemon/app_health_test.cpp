@@ -43,15 +43,27 @@ struct WebApp {
   void crash(int second) {
     apply(second, {added(instance(second))});
     apply(second, {removed(instance(second))});
-    facts.add({.app = "/web", .kind = "task_failures", .failed = 1}, time_at(second));
+    facts.add({.app = "/web", .kind = FactKind::task_failures, .failed = 1}, time_at(second));
   }
   void requests(int second, std::uint64_t failed, std::uint64_t total) {
-    facts.add({"/web", "route", "10.0.0.9", {}, "example.org", {}, failed, total}, time_at(second));
+    facts.add({"/web", FactKind::route, "10.0.0.9", {}, "example.org", {}, failed, total},
+              time_at(second));
+  }
+  /// Adds a sample every five seconds.
+  void repeat(int from, int to, const AppFact& fact) {
+    for (int second = from; second <= to; second += 5) facts.add(fact, time_at(second));
+  }
+  void refuse(int from, int to) {
+    repeat(from, to, {"/web", FactKind::refused, "n", {}, "web.marathon:80/tcp", {}, 20, 20});
+  }
+  void kill_unhealthy(int second, int number) {
+    apply(second, {changed(instance(number), instance(number, Health::unhealthy))});
+    apply(second, {removed(instance(number, Health::unhealthy))});
   }
   api::AppHealth health(int second) {
     facts.expire(time_at(second));
-    return assess_app(tracker.apps().at("/web"), facts.list(time_at(second)), lost_agents,
-                      canceled_tasks, time_at(second));
+    return assess_app(tracker.apps().at("/web"), facts.list(),
+                      {time_at(second), lost_agents, canceled_tasks, edge_nodes});
   }
   std::string state(int second) {
     const api::Diagnosis status = health(second).status;
@@ -63,6 +75,7 @@ struct WebApp {
   LocalAppFacts facts;
   std::set<AgentId> lost_agents;
   std::set<TaskKey> canceled_tasks;
+  std::set<std::string> edge_nodes;
 };
 
 TEST_CASE_FIXTURE(WebApp, "a crash loop outlives the tasks, and ends with the failures") {
@@ -71,6 +84,8 @@ TEST_CASE_FIXTURE(WebApp, "a crash loop outlives the tasks, and ends with the fa
   crash(15);
   CHECK(state(16) == "failed crash_loop");
   CHECK(has_outage(25));
+  CHECK(state(75) == "inactive no_tasks");  // without clients, it may have been deleted
+  refuse(200, 200);
   const api::AppHealth record = health(200);
   CHECK(record.since_seconds == 190);
   CHECK(record.task_failures == 3);
@@ -82,11 +97,11 @@ TEST_CASE_FIXTURE(WebApp, "a crash loop outlives the tasks, and ends with the fa
 
 TEST_CASE_FIXTURE(WebApp, "an app recovers from a crash loop once a task stays") {
   for (const int second : {10, 12, 15}) crash(second);
-  apply(20, {added(instance(1))});
+  apply(20, {added(instance(1, Health::unchecked))});
   CHECK(state(21) == "failed crash_loop");
   CHECK(state(40) == "degraded crash_loop");
   CHECK(state(80) == "ok ok");
-  apply(100, {removed(instance(1))});
+  apply(100, {removed(instance(1, Health::unchecked))});
   CHECK(state(101) == "inactive no_tasks");
 }
 
@@ -96,9 +111,11 @@ TEST_CASE_FIXTURE(WebApp, "a suspended or deleted app is not failing") {
   CHECK(health(30).wanted == 2);
   SUBCASE("suspended") {
     scale(30, 0);
+    CHECK(health(40).status.cause.ends_with("zero 10 s ago"));
   }
   SUBCASE("deleted") {
     tracker.set_configured({}, time_at(30));
+    CHECK(health(40).status.cause.ends_with("deleted 10 s ago"));
   }
   CHECK(state(31) == "inactive suspended");
   CHECK_FALSE(has_outage(100));
@@ -167,19 +184,159 @@ TEST_CASE_FIXTURE(WebApp, "the state of a route depends on its share of failed r
   apply(0, {added(instance(1))});
   requests(100, 9, 100);
   CHECK(state(100) == "ok ok");
-  requests(105, 20, 20);
-  CHECK(state(105) == "failed route_errors");
-  requests(110, 10, 20);
-  CHECK(state(110) == "degraded route_errors");
-  CHECK(health(110).failed_attempts == 30);
-  CHECK(health(110).callers == api::Strings{"ingress clients on 10.0.0.9"});
-  requests(115, 0, 20);
+  for (const int second : {105, 110, 115}) requests(second, 20, 20);
+  CHECK(state(115) == "failed route_errors");
+  CHECK(health(115).callers == api::Strings{"ingress clients on 10.0.0.9"});
+  requests(120, 0, 20);
+  CHECK(state(120) == "degraded route_errors");
+  requests(125, 6, 20);
+  CHECK(health(125).failed_attempts == 66);
+  CHECK(health(125).since_seconds == 20);
+  CHECK(state(155) == "ok ok");
+}
+
+TEST_CASE_FIXTURE(WebApp, "a few errors, or one burst of them, raise nothing") {
+  apply(0, {added(instance(1))});
+  for (const int second : {100, 110, 120}) requests(second, 2, 2);
+  CHECK(state(120) == "ok ok");
+  CHECK(state(199) == "ok ok");
+  for (const int second : {200, 205}) requests(second, 500, 500);
+  refuse(200, 205);
+  CHECK(state(205) == "ok ok");
+}
+
+TEST_CASE_FIXTURE(WebApp, "errors end with a new release, but not with a scaling") {
+  apply(0, {added(instance(1))});
+  for (const int second : {100, 105, 110}) requests(second, 20, 20);
+  apply(111, {added(instance(2))});
+  CHECK(state(111) == "failed route_errors");
+  apply(112, {removed(instance(1))});
+  requests(115, 8, 20);
   CHECK(state(115) == "ok ok");
+  requests(120, 20, 20);
+  CHECK(health(120).since_seconds == 20);
+}
+
+TEST_CASE_FIXTURE(WebApp, "an app fails while clients call the VIP that it has renamed") {
+  const auto renamed = [](const char* id) {
+    return task(id, {named("new.marathon", 80)}, {"10.0.0.1:80"});
+  };
+  apply(0, {added(instance(1))});
+  apply(100, {added(renamed("web.2")), removed(instance(1))});
+  apply(101, {added(renamed("web.3"))});
+  CHECK(tracker.apps_of("web.marathon:80/tcp") == api::Strings{"/web"});
+  refuse(105, 115);
+  CHECK(state(115) == "failed vip_removed");
+  CHECK(state(125) == "degraded vip_removed");
+  apply(126, {added(instance(4))});
+  CHECK(state(126) == "ok ok");
+}
+
+TEST_CASE_FIXTURE(WebApp, "an app that has passed its VIP to another one is not blamed for it") {
+  const Task successor = task("next.1", {named("web.marathon", 80)}, {"10.0.0.1:80"});
+  apply(0, {added(instance(1)), added(successor)});
+  apply(10, {added(task("web.2", {}, {"10.0.0.1:80"})), removed(instance(1))});
+  apply(20, {removed(successor)});
+  CHECK(tracker.apps_of("web.marathon:80/tcp") == api::Strings{"/next"});
+}
+
+TEST_CASE_FIXTURE(WebApp, "a flapping app has one fault, but one recovery ends an outage") {
+  const Task sick = instance(1, Health::unhealthy);
+  apply(0, {added(instance(1))});
+  for (const int start : {100, 130, 160}) {
+    apply(start, {changed(instance(1), sick)});
+    refuse(start, start + 10);
+    CHECK(health(start + 10).since_seconds == start - 90);
+    apply(start + 10, {changed(sick, instance(1))});
+    CHECK(state(start + 11) == (start == 100 ? "ok ok" : "degraded unhealthy"));
+  }
+  CHECK(state(200) == "ok ok");
+}
+
+TEST_CASE_FIXTURE(WebApp, "repeated kills of unhealthy tasks are a crash loop") {
+  apply(0, {added(instance(1))});
+  for (const int number : {1, 2, 3}) {
+    CHECK(state(number * 30) == "ok ok");
+    kill_unhealthy(number * 30, number);
+    apply(number * 30 + 1, {added(instance(number + 1))});
+  }
+  CHECK(state(91) == "degraded crash_loop");
+  CHECK(health(91).since_seconds == 61);
+  CHECK(state(150) == "ok ok");
+}
+
+TEST_CASE_FIXTURE(WebApp, "a deployment that replaces unhealthy tasks is no crash loop") {
+  apply(0, {added(instance(1)), added(instance(2)), added(instance(3))});
+  for (const int number : {1, 2, 3}) {
+    apply(number * 10, {added(instance(number + 10))});
+    kill_unhealthy(number * 10, number);
+  }
+  CHECK(state(31) == "ok ok");
+}
+
+TEST_CASE_FIXTURE(WebApp, "an app in a crash loop has not failed while a task is known to work") {
+  for (const int second : {10, 12, 15}) crash(second);
+  SUBCASE("it has passed its check") {
+    apply(40, {added(instance(1))});
+  }
+  SUBCASE("it ran before the daemon started") {
+    tracker = {};
+    apply(40, {added(instance(1, Health::unchecked))});
+  }
+  CHECK(state(40) == "degraded crash_loop");
+  CHECK_FALSE(has_outage(40));
+}
+
+TEST_CASE_FIXTURE(WebApp, "a restart of the daemon does not turn a slow start into an outage") {
+  tracker = {};
+  apply(0, {added(instance(1, Health::pending))});
+  CHECK(state(100) == "inactive health_pending");
+}
+
+TEST_CASE_FIXTURE(WebApp, "the time for a launch starts when the deployment reaches the app") {
+  scale(0, 1);
+  facts.replace(FactKind::not_queued, {{"/web", FactKind::not_queued}}, time_at(700));
+  CHECK(state(700) == "inactive starting");
+  tracker.defer_launch("/web", time_at(700));
+  facts.replace(FactKind::not_queued, {}, time_at(701));
+  CHECK(state(719) == "inactive no_tasks");
+  CHECK(state(720) == "failed no_tasks");
+}
+
+TEST_CASE_FIXTURE(WebApp, "the fault of an edge node fails an app unless another node serves") {
+  apply(0, {added(instance(1))});
+  const AppFact down{
+      .app = "/web", .kind = FactKind::unserved, .node = "a", .reason = Reason::edge};
+  repeat(100, 110, down);
+  CHECK(state(110) == "ok ok");
+  repeat(115, 115, down);
+  CHECK(state(115) == "failed edge");
+  edge_nodes = {"b"};
+  CHECK(state(115) == "degraded edge");
+  facts.replace(FactKind::unserved, {}, time_at(116));
+  CHECK(state(116) == "ok ok");
+}
+
+TEST_CASE_FIXTURE(WebApp, "closed containers degrade an app, and then fail it") {
+  apply(0, {added(instance(1)), added(instance(2))});
+  AppFact closed{.app = "/web", .kind = FactKind::unserved, .reason = Reason::container_closed};
+  facts.add(closed, time_at(10));
+  CHECK(state(10) == "degraded container_closed");
+  closed.target = "web.2";
+  facts.add(closed, time_at(10));
+  CHECK(state(10) == "failed container_closed");
+}
+
+TEST_CASE("a fact of version 0.5.0 gets its reason and its severity") {
+  CHECK(from_api({"/web", "backends", "n", "", "", "refused"}, {})->reason ==
+        Reason::connection_refused);
+  CHECK(from_api({"/web", "route", "n", "", "", "", 30, 100}, {})->is_partial);
+  CHECK_FALSE(from_api({"/web", "unknown"}, {}).has_value());
 }
 
 TEST_CASE_FIXTURE(WebApp, "a route is a problem of its edge node until the app is suspended") {
   apply(0, {added(instance(1))});
-  requests(100, 20, 20);
+  for (const int second : {90, 95, 100}) requests(second, 20, 20);
   CHECK(find_failed_routes({{"/web", health(100)}}, "10.0.0.9").size() == 1);
   CHECK(find_failed_routes({{"/web", health(100)}}, "10.0.0.8").empty());
   apply(101, {removed(instance(1))});
@@ -190,14 +347,15 @@ TEST_CASE_FIXTURE(WebApp, "a route is a problem of its edge node until the app i
 TEST_CASE_FIXTURE(WebApp, "an app fails while all its backends keep refusing connections") {
   apply(0, {added(instance(1))});
   for (int second = 100; second <= 125; second += 5) {
-    facts.add({.app = "/web", .kind = "backends", .detail = "refused"}, time_at(second));
+    facts.add({.app = "/web", .kind = FactKind::backends, .reason = Reason::connection_refused},
+              time_at(second));
     CHECK(state(second) == (second < 125 ? "ok ok" : "failed connection_refused"));
   }
   CHECK(state(130) == "ok ok");
 }
 
 TEST_CASE_FIXTURE(WebApp, "errors from before an app had instances do not fail it") {
-  requests(5, 20, 20);
+  for (const int second : {0, 5, 10}) requests(second, 20, 20);
   apply(6, {added(instance(1))});
   CHECK(state(30) == "ok ok");
 }
