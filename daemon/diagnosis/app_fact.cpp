@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <string_view>
+#include <utility>
 
 namespace muster::daemon {
 namespace {
@@ -14,6 +15,15 @@ constexpr std::array<std::string_view, static_cast<std::size_t>(kLastFactKind) +
 constexpr std::int64_t kMaxFactAgeSeconds = 1'000'000'000;
 
 }  // namespace
+
+AppFact unserved_fact(std::string app, const api::Diagnosis& status, std::string target) {
+  return {.app = std::move(app),
+          .kind = FactKind::unserved,
+          .target = std::move(target),
+          .detail = status.cause,
+          .reason = parse_reason(status.reason),
+          .is_partial = !status.has_failed()};
+}
 
 api::AppFact to_api(const AppFact& fact, TimePoint now) {
   const auto age = [now](TimePoint then) {
@@ -58,6 +68,12 @@ std::optional<AppFact> from_api(const api::AppFact& fact, TimePoint now) {
     out.reason = fact.detail == "refused" ? Reason::connection_refused : Reason::connection_timeout;
   }
   return out;
+}
+
+void append_facts(const std::vector<api::AppFact>& facts, TimePoint now, AppFactList& out) {
+  for (const api::AppFact& fact : facts) {
+    if (auto known = from_api(fact, now)) out.push_back(std::move(*known));
+  }
 }
 
 }  // namespace muster::daemon

@@ -60,8 +60,12 @@ inline bool have_nearly_all_failed(const AppFact& fact) noexcept {
   return fact.failed * 10 >= fact.total * 9;
 }
 
+AppFact unserved_fact(std::string app, const api::Diagnosis& status, std::string target = {});
+
 api::AppFact to_api(const AppFact& fact, TimePoint now);
 /// Accepts the facts of all versions. Returns nothing for an unknown kind.
 std::optional<AppFact> from_api(const api::AppFact& fact, TimePoint now);
+/// Appends the facts of known kinds to `out`.
+void append_facts(const std::vector<api::AppFact>& facts, TimePoint now, AppFactList& out);
 
 }  // namespace muster::daemon

@@ -208,13 +208,16 @@ class AppAssessment {
     add_fault(diagnosis(severity_of(serves), fact.reason, subject + fact.detail), fact.first);
   }
 
+  /// The fact's detail is "CAUSE; FIX".
   void check_closed(const AppFact& fact) {
     const auto closed =
         static_cast<std::uint64_t>(std::ranges::count(facts_, fact.reason, &AppFact::reason));
-    add_fault(diagnosis(severity_of(closed < app_.usable), fact.reason,
-                        plural(closed, "instance is", "instances are") + " closed, because " +
-                            fact.detail),
-              fact.first);
+    const std::size_t fix = fact.detail.rfind("; ");
+    api::Diagnosis status = diagnosis(severity_of(closed < app_.usable), fact.reason,
+                                      plural(closed, "instance is", "instances are") +
+                                          " closed, because " + fact.detail.substr(0, fix));
+    if (fix != std::string::npos) status.next_step = fact.detail.substr(fix + 2);
+    add_fault(std::move(status), fact.first);
   }
 
   void check_refusals(const AppFact& fact) {

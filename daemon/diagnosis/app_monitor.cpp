@@ -8,13 +8,13 @@
 #include <boost/json/serialize.hpp>
 
 #include "api/status.hpp"
+#include "base/gossip_tags.hpp"
 #include "base/io/bulk.hpp"
 #include "base/io/periodic.hpp"
 #include "base/io/task_group.hpp"
 #include "base/io/worker.hpp"
 #include "base/task_identity.hpp"
 #include "daemon/cluster_state.hpp"
-#include "daemon/diagnosis/app_status.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/health/node_rules.hpp"
 #include "daemon/lb/lb_module.hpp"
@@ -27,6 +27,7 @@ namespace muster::daemon {
 namespace {
 
 constexpr std::chrono::seconds kSampleInterval{5};
+constexpr Duration kTickInterval{1'000};
 constexpr std::size_t kSliceItems = 50;      // the control thread handles these without a pause
 constexpr std::size_t kMaxFailingApps = 20;  // in /v1/status, and in the requests to Marathon
 /// The kinds of problem that can make this node's connections to a working app fail.
@@ -34,8 +35,13 @@ constexpr std::array<std::string_view, 5> kNodeFaults{"address", "kernel", "cut_
                                                       "state_old"};
 
 /// Returns true for the facts that all nodes receive without a request.
-bool is_shared(const api::AppFact& fact) {
-  return fact.kind != "refused" && fact.kind != "backends";
+bool is_shared(const AppFact& fact) {
+  return fact.kind != FactKind::refused && fact.kind != FactKind::backends;
+}
+
+std::set<std::string> own_edge_groups(const Config& config) {
+  if (!config.edge.enabled) return {};
+  return {config.edge.scope.groups.begin(), config.edge.scope.groups.end()};
 }
 
 std::set<AgentId> unreachable_agents_on_live_hosts(const cluster::Cluster& cluster) {
@@ -58,7 +64,8 @@ double sample_rate(std::uint64_t count) {
 
 }  // namespace
 
-AppMonitor::AppMonitor(const Dependencies& modules) : modules_{modules} {
+AppMonitor::AppMonitor(const Dependencies& modules)
+    : modules_{modules}, labels_{modules.mesos, own_edge_groups(modules.runtime.config)} {
   modules_.runtime.exposition.add(metrics_);
   modules_.queries.add_call_source([this]() -> LocalCalls::Reader {
     return [calls = calls_](std::vector<NodeCall>& out) {
@@ -70,33 +77,34 @@ AppMonitor::AppMonitor(const Dependencies& modules) : modules_{modules} {
 void AppMonitor::start(TaskGroup& tasks) {
   sharing_.start(tasks);
   tasks.spawn(every(
-      kSampleInterval, [this] { return sample(); }, FirstRun::immediately));
+      kTickInterval, [this] { return tick(); }, FirstRun::immediately));
 }
 
 // ---- Facts ----
 
 void AppMonitor::record(const ClusterDelta& delta) {
   const auto check_labels = [this](const Task& task) {
-    auto errors = modules_.mesos.label_errors(task.id);
-    // The app works as intended while Traefik serves it.
-    std::erase_if(errors, [](const auto& error) { return error.kind == mesos::kTraefikLabelKind; });
-    return errors.empty() ? Reason::ok : parse_reason(diagnose_label(errors.front()).reason);
+    return parse_reason(labels_.parser_error(task).reason);
   };
   tracker_.apply(delta, check_labels, Clock::now());
+  labels_.apply(delta);
   has_settled_records_ = false;
+  if (!delta.tasks.empty()) changed_at_ = Clock::now();
+  const std::size_t failing_routes = route_facts_.size();
+  erase_resolved_routes();
+  if (route_facts_.size() != failing_routes) modules_.edge.set_route_errors(route_facts_);
   flow_names_.record(delta, modules_.runtime.config.node.own());
 }
 
-void AppMonitor::add_fact(api::AppFact fact) {
-  const auto self = modules_.runtime.config.node.own();
-  fact.node = address_ = self ? self->to_string() : "this node";
+void AppMonitor::add_fact(AppFact fact) {
+  fact.node = address_;
   local_.add(fact, Clock::now());
 }
 
 void AppMonitor::poll() {
   if (modules_.mesos.observer() == nullptr) return;
   for (const auto& [app, status] : modules_.mesos.observer()->take_task_failures()) {
-    add_fact({.app = app, .kind = "task_failures", .detail = status, .failed = 1});
+    add_fact({.app = app, .kind = FactKind::task_failures, .detail = status, .failed = 1});
   }
 }
 
@@ -114,7 +122,7 @@ asio::awaitable<std::vector<NodeCall>> AppMonitor::add_refusals() {
     const bool is_app = caller.starts_with('/');
     const char* const kind = is_app ? "app" : caller.empty() ? "process" : "address";
     for (const std::string& id : tracker_.apps_of(label)) {
-      add_fact({id, "refused", {}, caller, label, {}, flow.count, flow.count});
+      add_fact({id, FactKind::refused, {}, caller, label, {}, flow.count, flow.count});
       calls.push_back({kind, is_app ? name_of(caller) : caller, label, name_of(id), 0, 0,
                        sample_rate(flow.count)});
     }
@@ -129,8 +137,11 @@ void AppMonitor::add_backend_outages() {
   for (const auto& [label, failures] : balancer->failing_vips()) {
     if (!backend_outages_.contains(label.substr(0, label.rfind('/')))) continue;
     const char* const detail = failures.refusing > 0 ? "refused" : "timeout";
+    const Reason reason =
+        failures.refusing > 0 ? Reason::connection_refused : Reason::connection_timeout;
     for (const std::string& id : tracker_.apps_of(label)) {
-      if (tracker_.apps().at(id).is_up) add_fact({id, "backends", {}, {}, label, detail});
+      if (tracker_.apps().at(id).is_up)
+        add_fact({id, FactKind::backends, {}, {}, label, detail, 0, 0, reason});
     }
   }
 }
@@ -151,7 +162,7 @@ void AppMonitor::add_ingress_traffic(RouteTotals totals) {
     if (total + now.open == 0) continue;
     const auto [app, route] = modules_.edge.identify(port);
     const char* const detail = unconnected * 2 > failed ? "connect errors" : "5xx responses";
-    if (total > 0) add_fact({app, "route", {}, {}, route, detail, failed, total});
+    if (total > 0) add_fact({app, FactKind::route, {}, {}, route, detail, failed, total});
     calls_.push_back(
         {"edge", "edge", route, name_of(app), now.open, sample_rate(total), sample_rate(failed)});
   }
@@ -174,32 +185,96 @@ asio::awaitable<void> AppMonitor::sample() {
   add_backend_outages();
   add_ingress_traffic(std::move(totals));
   local_.expire(Clock::now());
-  Facts own = local_facts();
-  modules_.edge.set_route_errors(own);
-  std::erase_if(own, std::not_fn(is_shared));
-  sharing_.publish(own);
+  route_facts_ = local_facts();
+  erase_resolved_routes();
+  modules_.edge.set_route_errors(route_facts_);
+}
+
+void AppMonitor::erase_resolved_routes() {
+  std::erase_if(route_facts_, [this, now = Clock::now()](const AppFact& fact) {
+    if (fact.kind != FactKind::route) return true;
+    const auto app = tracker_.apps().find(fact.app);
+    return app != tracker_.apps().end() && is_resolved(app->second, fact, now);
+  });
+}
+
+void AppMonitor::sample_conditions() {
+  // All nodes reject the same VIP addresses, so one of them reports those.
+  Facts unserved =
+      labels_.list(modules_.state.cluster().leading() ? modules_.lb.running_balancer() : nullptr);
+  std::ranges::move(modules_.edge.unserved_routes(), std::back_inserter(unserved));
+  for (const auto& source : sources_) std::ranges::move(source(), std::back_inserter(unserved));
+  for (AppFact& fact : unserved) fact.node = address_;
+  has_outage_condition_ = !std::ranges::all_of(unserved, &AppFact::is_partial);
+  local_.replace(FactKind::unserved, std::move(unserved), Clock::now());
+}
+
+void AppMonitor::sample_scheduler() {
+  Facts explanations;
+  for (const auto& [id, text] : modules_.scheduler.explain_launches(launching_)) {
+    if (!text.empty()) explanations.push_back({id, FactKind::marathon, address_, {}, {}, text});
+  }
+  local_.replace(FactKind::marathon, std::move(explanations), Clock::now());
+  Facts unqueued;
+  for (const std::string& id : modules_.scheduler.unqueued_apps()) {
+    const auto app = tracker_.apps().find(id);
+    if (app == tracker_.apps().end() || !app->second.may_await_deployment()) continue;
+    unqueued.push_back({id, FactKind::not_queued, address_});
+  }
+  local_.replace(FactKind::not_queued, std::move(unqueued), Clock::now());
+}
+
+/// Samples the counters every five seconds. While there is a failure, the other steps also follow
+/// each change of a task, so that a repair ends the failure within about a second.
+asio::awaitable<void> AppMonitor::tick() {
+  const TimePoint now = Clock::now();
+  const auto self = modules_.runtime.config.node.own();
+  address_ = self ? self->to_string() : "this node";
+  const bool is_due = now >= next_sample_;
+  const bool has_failure =
+      has_outage_condition_ || !vip_outages_.empty() || !failed_routes_.empty();
+  const bool needs_update = is_due || (has_failure && now - changed_at_ < 3 * kTickInterval);
+  if (is_due) {
+    next_sample_ = now + kSampleInterval - kTickInterval / 2;
+    co_await sample();
+  }
+  if (!needs_update && launching_.empty()) co_return;
   co_await yield_to_others(modules_.runtime.control());
-  if (modules_.state.delivered_complete()) update_records();
+  if (needs_update) sample_conditions();
+  sample_scheduler();
+  sharing_.publish(export_facts(false));
+  co_await yield_to_others(modules_.runtime.control());
+  if (needs_update && modules_.state.delivered_complete()) update_records();
+}
+
+/// Returns this node's shared facts, and optionally the others after them.
+std::vector<api::AppFact> AppMonitor::export_facts(bool with_unshared) const {
+  Facts facts = local_facts();
+  const auto others = std::ranges::stable_partition(facts, is_shared);
+  if (!with_unshared) facts.erase(others.begin(), others.end());
+  facts.resize(std::min(facts.size(), FactRecords::kMaxPerSource));
+  return convert_all(facts, [now = Clock::now()](const auto& fact) { return to_api(fact, now); });
 }
 
 void AppMonitor::update_records() {
   const TimePoint now = Clock::now();
   const Facts facts = known_facts();
-  for (const api::AppFact& fact : facts) {
-    if (fact.kind == "task_failures") tracker_.add(fact.app, now);
+  for (const AppFact& fact : facts) {
+    if (fact.kind == FactKind::task_failures) tracker_.add(fact.app, now);
+    if (fact.kind == FactKind::not_queued) tracker_.defer_launch(fact.app, now);
   }
   tracker_.set_configured(modules_.scheduler.instance_counts(), now);
   tracker_.expire(now);
   const bool is_settled = facts.empty() && tracker_.unsettled().empty() && backend_outages_.empty();
   if (std::exchange(has_settled_records_, is_settled) && is_settled) return;
   const Records records = assess(facts, AppMetrics::kMaxApps);
-  std::set<std::string> failing;
+  launching_.clear();
   for (const auto& [id, health] : records) {
     const bool lacks_tasks = health.usable < health.wanted || health.task_failures > 0;
-    if (health.since_seconds && lacks_tasks && failing.size() < kMaxFailingApps) failing.insert(id);
-  }
-  for (const auto& [id, text] : modules_.scheduler.explain_launches(failing)) {
-    if (!text.empty()) add_fact({.app = id, .kind = "marathon", .detail = text});
+    // One app is enough to have the launch queue read for all.
+    const bool may_wait = launching_.empty() && tracker_.apps().at(id).may_await_deployment();
+    const bool needs_cause = may_wait || (health.since_seconds && lacks_tasks);
+    if (needs_cause && launching_.size() < kMaxFailingApps) launching_.insert(id);
   }
   find_empty_vips(records, now);
   failed_routes_ = find_failed_routes(records, address_);
@@ -208,34 +283,36 @@ void AppMonitor::update_records() {
 
 AppMonitor::Facts AppMonitor::known_facts() const {
   Facts facts = local_facts();
-  std::ranges::move(sharing_.remote(), std::back_inserter(facts));
+  append_facts(sharing_.remote(), Clock::now(), facts);
   return facts;
 }
 
 // ---- Records ----
 
+HealthContext AppMonitor::context() const {
+  HealthContext out{.now = Clock::now(),
+                    .lost_agents = unreachable_agents_on_live_hosts(modules_.state.cluster()),
+                    .canceled_tasks = modules_.scheduler.canceled_tasks(),
+                    .is_partitioned = node_faults_.contains("cut_off")};
+  for (const Member& member : modules_.gossip.members_with_tag(kEdgeTag)) {
+    if (!member.endpoints.empty()) out.edge_nodes.insert(member.endpoints[0].address.to_string());
+  }
+  return out;
+}
+
 AppMonitor::Records AppMonitor::assess(const Facts& facts, std::size_t extra) const {
   std::map<std::string, Facts> apps;
   for (const std::string& id : tracker_.unsettled()) apps.try_emplace(id);
-  for (const api::AppFact& fact : facts) apps[fact.app].push_back(fact);
+  for (const AppFact& fact : facts) apps[fact.app].push_back(fact);
   for (const auto& entry : tracker_.apps()) {
     if (extra-- == 0) break;
     apps.try_emplace(entry.first);
   }
-  const auto lost_agents = unreachable_agents_on_live_hosts(modules_.state.cluster());
-  const std::set<TaskKey> canceled_tasks = modules_.scheduler.canceled_tasks();
+  const HealthContext shared = context();
   Records records;
-  for (auto& [id, own] : apps) {
+  for (const auto& [id, own] : apps) {
     const auto app = tracker_.apps().find(id);
-    if (app == tracker_.apps().end()) continue;
-    api::AppHealth health =
-        assess_app(app->second, std::move(own), lost_agents, canceled_tasks, Clock::now());
-    if (node_faults_.contains("cut_off") && health.status.reason == "host_down") {
-      health.status.reason = "cut_off";
-      health.status.cause = "this node is partitioned from the hosts of the app's tasks";
-      health.status.next_step = "Restore this node's network connection; see `muster status`";
-    }
-    records.emplace(id, std::move(health));
+    if (app != tracker_.apps().end()) records.emplace(id, assess_app(app->second, own, shared));
   }
   return records;
 }
@@ -243,10 +320,8 @@ AppMonitor::Records AppMonitor::assess(const Facts& facts, std::size_t extra) co
 api::AppHealth AppMonitor::health_of(const std::string& id, Facts facts) const {
   const auto app = tracker_.apps().find(id);
   if (app == tracker_.apps().end()) return {};
-  std::erase_if(facts, [&id](const api::AppFact& fact) { return fact.app != id; });
-  return assess_app(app->second, std::move(facts),
-                    unreachable_agents_on_live_hosts(modules_.state.cluster()),
-                    modules_.scheduler.canceled_tasks(), Clock::now());
+  std::erase_if(facts, [&id](const AppFact& fact) { return fact.app != id; });
+  return assess_app(app->second, facts, context());
 }
 
 api::Apps AppMonitor::list(const Facts& facts) const {
@@ -313,10 +388,7 @@ void AppMonitor::add_status(api::Status& status, TimePoint /*now*/) const {
 void AppMonitor::add_routes(Router& router) {
   modules_.gossip.queries().add(
       kFactsTopic, [this](const std::string& argument, const ClusterQueries::Respond& respond) {
-        api::AppPart part{.facts = local_facts()};
-        const auto others = std::ranges::stable_partition(part.facts, is_shared);
-        if (argument != "all") part.facts.erase(others.begin(), others.end());
-        part.facts.resize(std::min(part.facts.size(), FactRecords::kMaxPerSource));
+        const api::AppPart part{.facts = export_facts(argument == "all")};
         respond(json::serialize(api::to_json(part)));
       });
   router.get("/v1/apps", {.needs_state = true}, [this](const Request& request) {
@@ -329,8 +401,9 @@ void AppMonitor::add_routes(Router& router) {
 
 asio::awaitable<Reply> AppMonitor::list_with_all_nodes() {
   auto querying = sharing_.query_all();
-  Facts facts = co_await std::move(querying);
-  std::ranges::move(local_facts(), std::back_inserter(facts));
+  const std::vector<api::AppFact> remote = co_await std::move(querying);
+  Facts facts = local_facts();
+  append_facts(remote, Clock::now(), facts);
   auto build = [apps = list(facts)] { return json_response(apps); };
   co_return cacheable({std::move(build), Cost::listing});
 }

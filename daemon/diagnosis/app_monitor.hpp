@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -10,6 +11,7 @@
 #include "api/app.hpp"
 #include "daemon/diagnosis/app_health.hpp"
 #include "daemon/diagnosis/app_metrics.hpp"
+#include "daemon/diagnosis/label_faults.hpp"
 #include "daemon/diagnosis/local_app_facts.hpp"
 #include "daemon/edge/edge_module.hpp"
 #include "daemon/gossip/fact_sharing.hpp"
@@ -39,7 +41,7 @@ class AppMonitor final : public Module {
     QueryModule& queries;
     EdgeModule& edge;
   };
-  using Facts = std::vector<api::AppFact>;
+  using Facts = AppFactList;
 
   explicit AppMonitor(const Dependencies& modules);
 
@@ -49,9 +51,13 @@ class AppMonitor final : public Module {
   void add_status(api::Status& status, TimePoint now) const override;
   void check_health(HealthReport& report) override;
   void record(const ClusterDelta& delta);
+  /// `source` returns the current facts of kind `unserved`. It is called every few seconds.
+  void add_condition_source(std::function<Facts()> source) {
+    sources_.push_back(std::move(source));
+  }
 
   /// Returns the facts that this node has seen itself.
-  Facts local_facts() const { return local_.list(Clock::now()); }
+  Facts local_facts() const { return local_.list(); }
   /// Adds the facts that the other nodes share.
   Facts known_facts() const;
   /// Ignores the facts about other apps. An unknown app has the default record.
@@ -63,13 +69,19 @@ class AppMonitor final : public Module {
   using Records = std::map<std::string, api::AppHealth>;
   using RouteTotals = std::map<edge::AppPort, edge::TrafficTotals>;
 
+  asio::awaitable<void> tick();
   asio::awaitable<void> sample();
-  void add_fact(api::AppFact fact);
+  void add_fact(AppFact fact);
+  void sample_conditions();
+  void sample_scheduler();
+  std::vector<api::AppFact> export_facts(bool with_unshared) const;
   /// Returns the refusals as rows of the service map.
   asio::awaitable<std::vector<NodeCall>> add_refusals();
   void add_backend_outages();
   void add_ingress_traffic(RouteTotals totals);
   std::string name_of(const std::string& id) const;
+  void erase_resolved_routes();
+  HealthContext context() const;
   void update_records();
   /// Assesses the unsettled apps, those with facts, and the first `extra` of all apps.
   Records assess(const Facts& facts, std::size_t extra = 0) const;
@@ -79,6 +91,13 @@ class AppMonitor final : public Module {
   Dependencies modules_;
   AppTracker tracker_;
   bool has_settled_records_ = false;  // the latest update found no fault, and no task has changed
+  TimePoint changed_at_{};            // when a task last changed
+  TimePoint next_sample_{};
+  LabelFaults labels_;
+  std::vector<std::function<Facts()>> sources_;
+  bool has_outage_condition_ = false;
+  std::set<std::string> launching_;  // the apps whose missing tasks the scheduler should explain
+  Facts route_facts_;                // of the latest sample, unless they are resolved
   LocalAppFacts local_;
   FactSharing sharing_{modules_.runtime, modules_.gossip};
   std::string address_;  // of this node

@@ -12,7 +12,10 @@ void count_task(const Task& task, int change, TrackedApp& app) {
   const auto name = app.tasks_by_name.try_emplace(app_name_of(task)).first;
   if ((name->second += change) == 0) app.tasks_by_name.erase(name);
   app.tasks += static_cast<std::uint64_t>(change);
-  if (task_reason(task) == Reason::ok) app.usable += static_cast<std::uint64_t>(change);
+  if (task_reason(task) == Reason::ok) {
+    app.usable += static_cast<std::uint64_t>(change);
+    if (health_of(task) == Health::healthy) app.healthy += static_cast<std::uint64_t>(change);
+  }
   for (const TaskPort& port : task.ports) {
     for (VipLabel label : port.vips) {
       label.policy = {};
@@ -33,7 +36,6 @@ bool remove_task(const Task& task, TrackedApp& app) {
 void add_task(const Task& task, bool had_started, const AppTracker::LabelCheck& check_labels,
               TrackedApp& app) {
   count_task(task, 1, app);
-  std::erase_if(app.vips, [](const auto& entry) { return entry.second == 0; });
   if (is_replaced(task)) return;
   const Reason state = task_reason(task);
   const Reason reason = state == Reason::ok ? check_labels(task) : state;
@@ -41,10 +43,31 @@ void add_task(const Task& task, bool had_started, const AppTracker::LabelCheck& 
   // Unlike Mesos, Marathon also reports the failed checks of a task that is still starting.
   const bool is_faulty = state == Reason::unhealthy
                              ? had_started || task.health == Health::unhealthy
-                             : state != Reason::ok && state < Reason::health_pending;
+                             : group_of(state) == ReasonGroup::task_fault;
   app.impaired.insert_or_assign(key_of(task),
                                 TrackedApp::ImpairedTask{reason, is_faulty, task.agent_id});
   if (is_faulty) ++app.faulty;
+}
+
+/// Takes the change of a task that is already counted. A missing task counts as stopping.
+void record_history(const Task* before, const Task* after, TrackedApp& app, TimePoint now) {
+  const Reason from = before != nullptr ? task_reason(*before) : Reason::stopping;
+  const Reason to = after != nullptr ? task_reason(*after) : Reason::stopping;
+  if (from == Reason::ok && to != Reason::ok) app.shrunk_at = now;
+  if (from != Reason::ok && to == Reason::ok) app.usable_since.push_back(now);
+  if (from == Reason::unhealthy && to == Reason::ok && app.has_served && app.usable == 1) {
+    app.recoveries = {app.recoveries.empty() ? now : app.recoveries.back(), now};
+  }
+  TrackedApp::HealthKills& kills = app.health_kills;
+  if (kills.count > 0 && now - kills.last >= AppTracker::kMaxLoopPeriod) kills = {};
+  if (from == Reason::unhealthy && to == Reason::stopping) {
+    if (kills.count++ == 0) kills.first = now;
+    kills.last = now;
+    kills.has_killed_replacement |= kills.replacements.contains(key_of(*before));
+  }
+  if (kills.count == 0) return;
+  if (before == nullptr) kills.replacements.insert(key_of(*after));
+  if (after == nullptr) kills.replacements.erase(key_of(*before));
 }
 
 /// The time during which an app was not meant to run is no part of an outage.
@@ -68,7 +91,10 @@ void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels
   };
   for (const auto& [before, after] : delta.tasks) {
     const bool had_started = before != nullptr && remove_task(*before, app_of(*before));
-    if (after == nullptr) continue;
+    if (after == nullptr) {
+      record_history(before.get(), nullptr, app_of(*before), now);
+      continue;
+    }
     TrackedApp& app = app_of(*after);
     if (before == nullptr && app.configured.value_or(0) == 0) {
       app.configured.reset();  // the scheduler's number is outdated
@@ -76,12 +102,15 @@ void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels
     }
     add_task(*after, had_started, check_labels, app);
     if (task_reason(*after) == Reason::ok) app.progress_at = now;
+    record_history(before.get(), after.get(), app, now);
+    // The history of the first state is unknown. A restart must neither hide nor invent an outage.
+    app.has_served |=
+        !has_complete_state_ && group_of(task_reason(*after)) == ReasonGroup::task_fault;
   }
   for (const auto& [id, app] : changed) {
-    // The history of the first state is unknown, and a restart must not hide an outage.
-    app->has_served = app->has_served || !has_complete_state_;
     update(id, *app, now);
-    for (const auto& [vip, tasks] : app->vips) apps_by_vip_[{vip_label(vip), id}] = tasks;
+    if (!has_complete_state_ && app->is_up) app->up_or_down_since = now - kSettleTime;
+    index_vips(id, *app);
   }
   has_complete_state_ = has_complete_state_ || delta.complete;
 }
@@ -90,6 +119,11 @@ void AppTracker::update(const std::string& id, TrackedApp& app, TimePoint now) {
   app.changed_at = now;
   if (std::exchange(app.is_up, app.usable > 0) != (app.usable > 0)) app.up_or_down_since = now;
   app.has_served = app.has_served || app.is_up;
+  if (app.usable_since.size() > app.usable) {
+    app.usable_since.erase(app.usable_since.begin(),
+                           app.usable_since.end() - static_cast<std::ptrdiff_t>(app.usable));
+  }
+  app.usable_since.resize(app.usable, now);  // a task can move from another app
   if (app.is_up && app.usable >= app.wanted()) {
     app.incomplete_since.reset();
   } else if (!app.incomplete_since) {
@@ -112,7 +146,9 @@ void AppTracker::set_configured(const std::map<std::string, std::optional<std::u
     const auto listed = counts.find(id);
     if (listed == counts.end() && !app.configured) continue;
     const auto count = listed == counts.end() ? std::optional{0U} : listed->second;
-    if (count == app.configured) continue;
+    const bool was_deleted = std::exchange(app.is_deleted, listed == counts.end());
+    if (count == app.configured && was_deleted == app.is_deleted) continue;
+    app.configured_at = now;
     if (app.configured == 0U && !app.is_up) reset_history(app, now);
     app.configured = count;
     update(id, app, now);
@@ -126,6 +162,14 @@ void AppTracker::add(const std::string& id, TimePoint now) {
   update(id, entry->second, now);
 }
 
+void AppTracker::defer_launch(const std::string& id, TimePoint now) {
+  const auto entry = apps_.find(id);
+  if (entry == apps_.end() || !entry->second.may_await_deployment()) return;
+  TrackedApp& app = entry->second;
+  if (!app.is_up) app.up_or_down_since = now;
+  app.incomplete_since = app.changed_at = now;
+}
+
 void AppTracker::expire(TimePoint now) {
   std::erase_if(unsettled_, [&](const std::string& id) {
     const TrackedApp& app = apps_.at(id);
@@ -134,6 +178,21 @@ void AppTracker::expire(TimePoint now) {
     unindex_vips(id, app);
     return apps_.erase(id) > 0;
   });
+}
+
+void AppTracker::index_vips(const std::string& id, TrackedApp& app) {
+  const auto is_former = [&app](const auto& vip) { return vip.second == 0 && app.tasks > 0; };
+  for (const auto& vip : app.vips) {
+    const std::string label = vip_label(vip.first);
+    former_apps_.erase(label);
+    if (!is_former(vip)) {
+      apps_by_vip_[{label, id}] = vip.second;
+    } else if (apps_of(label).empty()) {
+      if (former_apps_.size() == kMaxFormerVips) former_apps_.erase(former_apps_.begin());
+      former_apps_.emplace(label, id);
+    }
+  }
+  std::erase_if(app.vips, is_former);
 }
 
 void AppTracker::unindex_vips(const std::string& id, const TrackedApp& app) {
@@ -147,6 +206,8 @@ std::vector<std::string> AppTracker::apps_of(const std::string& vip) const {
   for (; entry != apps_by_vip_.end() && entry->first.first == vip; ++entry) {
     (entry->second > 0 ? current : former).push_back(entry->first.second);
   }
+  const auto last = former_apps_.find(vip);
+  if (last != former_apps_.end() && apps_.contains(last->second)) former.push_back(last->second);
   return current.empty() ? former : current;
 }
 

@@ -24,15 +24,34 @@ struct TrackedApp {
     AgentId agent = {};
   };
 
+  /// The recent kills of tasks that failed their health check.
+  struct HealthKills {
+    std::uint64_t count = 0;
+    TimePoint first = {};
+    TimePoint last = {};
+    std::set<TaskKey> replacements = {};  // the tasks that have started since the first kill
+    bool has_killed_replacement = false;
+
+    /// A deployment also kills unhealthy tasks, but not their replacements.
+    bool is_loop() const { return count >= 3 && has_killed_replacement; }
+  };
+
+  /// Returns true if tasks are missing, but not because the app has lost all of them.
+  bool may_await_deployment() const {
+    return tasks == usable && tasks < configured && (is_up || !has_served);
+  }
   /// Without the scheduler's number, the tasks that start or stop do not count.
   std::uint64_t wanted() const { return configured ? *configured : usable + faulty; }
 
   std::map<std::string, std::int64_t> tasks_by_name = {};
-  std::map<VipLabel, std::int64_t> vips = {};  // with their task counts; kept until a task starts
+  std::map<VipLabel, std::int64_t> vips = {};  // with their task counts; kept while it has no task
   std::map<TaskKey, ImpairedTask> impaired = {};
   std::optional<std::uint32_t> configured = {};  // by the scheduler; 0 after a deletion
+  bool is_deleted = false;
+  TimePoint configured_at = {};
   std::uint64_t tasks = 0;
   std::uint64_t usable = 0;
+  std::uint64_t healthy = 0;  // usable, and known to pass a health check
   std::uint64_t faulty = 0;
   bool is_up = false;  // it has a usable instance
   bool has_served = false;
@@ -40,6 +59,12 @@ struct TrackedApp {
   std::optional<TimePoint> incomplete_since = {};  // since when instances are missing
   TimePoint progress_at = {};                      // when a task last became usable
   TimePoint changed_at = {};
+  TimePoint shrunk_at = {};  // when a task last stopped being usable
+  /// When each usable task became so, oldest first. Assumes that the oldest task ends first.
+  std::vector<TimePoint> usable_since = {};
+  std::vector<TimePoint> recoveries =
+      {};  // the last two times that an unhealthy task ended an outage
+  HealthKills health_kills = {};
 };
 
 /// Keeps a TrackedApp for each app, also after its last task has ended. The cost of apply() is
@@ -50,6 +75,11 @@ class AppTracker {
   static constexpr Duration kRetention{600'000};
   /// Above this number of unsettled apps, those without tasks are not kept.
   static constexpr std::size_t kMaxUnsettled = 10'000;
+  static constexpr std::size_t kMaxFormerVips = 10'000;
+  /// Exceeds the delay of facts from other nodes.
+  static constexpr std::chrono::seconds kSettleTime{15};
+  /// Failures that are further apart are no loop. Marathon's backoff is up to 5 minutes.
+  static constexpr std::chrono::seconds kMaxLoopPeriod{360};
 
   /// Returns the reason of a task's first label error, or Reason::ok.
   using LabelCheck = std::function<Reason(const Task&)>;
@@ -59,6 +89,8 @@ class AppTracker {
                       TimePoint now);
   /// Adds an app whose tasks may have ended before this node saw them.
   void add(const std::string& id, TimePoint now);
+  /// Restarts the time in which the scheduler must launch the app's tasks.
+  void defer_launch(const std::string& id, TimePoint now);
   void expire(TimePoint now);
 
   const std::map<std::string, TrackedApp>& apps() const noexcept { return apps_; }
@@ -69,6 +101,7 @@ class AppTracker {
   std::vector<std::string> apps_of(const std::string& vip) const;
 
  private:
+  void index_vips(const std::string& id, TrackedApp& app);
   void unindex_vips(const std::string& id, const TrackedApp& app);
   void update(const std::string& id, TrackedApp& app, TimePoint now);
 
@@ -76,6 +109,7 @@ class AppTracker {
   std::set<std::string> unsettled_;
   /// The task counts of TrackedApp::vips, by VIP and app.
   std::map<std::pair<std::string, std::string>, std::int64_t> apps_by_vip_;
+  std::map<std::string, std::string> former_apps_;  // by the VIP that they no longer declare
   bool has_complete_state_ = false;
   bool has_configured_ = false;
 };

@@ -294,8 +294,10 @@ std::string DiagnosisModule::local_part(const std::string& argument) const {
     }
   }
   modules_.edge.describe_app(app, part);
-  for (api::AppFact& fact : modules_.apps.local_facts()) {
-    if (fact.app == app && part.facts.size() < kMaxPartRows) part.facts.push_back(std::move(fact));
+  for (const AppFact& fact : modules_.apps.local_facts()) {
+    if (fact.app == app && part.facts.size() < kMaxPartRows) {
+      part.facts.push_back(to_api(fact, Clock::now()));
+    }
   }
   add_policy_of_app(modules_.policy.local_part(), argument.substr(newline + 1), part);
   if (part.routes.size() > kMaxPartRows) part.routes.resize(kMaxPartRows);
@@ -423,7 +425,7 @@ asio::awaitable<Reply> DiagnosisModule::complete_app(AppFacts facts, bool probe)
   if (has_denials) use_app_ids(facts.parts, modules_.apps.list({}));
   AppMonitor::Facts seen;
   for (const AppFacts::Part& part : facts.parts) {
-    std::ranges::copy(part.facts.facts, std::back_inserter(seen));
+    append_facts(part.facts.facts, Clock::now(), seen);
   }
   facts.health = modules_.apps.health_of(facts.id, seen);
   auto build = [all = std::move(facts), unheard] {

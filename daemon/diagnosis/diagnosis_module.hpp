@@ -39,7 +39,7 @@ class DiagnosisModule final : public Module {
     const PolicyModule& policy;
     const SelfTestModule& self_test;
     const HealthModule& health;
-    const AppMonitor& apps;
+    AppMonitor& apps;
   };
 
   explicit DiagnosisModule(const Dependencies& modules);

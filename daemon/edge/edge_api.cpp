@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "api/edge.hpp"
+#include "base/task_identity.hpp"
 #include "base/text.hpp"
 #include "daemon/diagnosis/reasons.hpp"
 #include "daemon/diagnosis/route_status.hpp"
@@ -276,6 +277,41 @@ std::vector<api::EdgeProblem> describe_problems(const edge::Edge& edge,
   return out;
 }
 
+api::EdgeApp diagnose_port(const edge::Edge& edge, const cluster::Table& view,
+                           const api::Edge& context, const AppPort& port,
+                           const ServedPort& served) {
+  OutOfService reasons;
+  add_out_of_service(served, view, reasons);
+  const auto excluded = edge.proxy().excluded_ports().find(port);
+  const auto& closed_ports = edge.proxy().closed_ports();
+  const auto closed = closed_ports.find(port);
+  api::EdgeApp described = describe_app_port(
+      port, served, edge.proxy().placement_of(port),
+      excluded == edge.proxy().excluded_ports().end() ? "" : excluded->second.reason,
+      closed == closed_ports.end() ? "" : closed->second, {}, reasons);
+  diagnose_route(described, context, served.omission);
+  return described;
+}
+
+api::Diagnosis diagnose_ingress_label(const edge::LabelProblem& problem, bool has_route) {
+  return diagnosis(problem.hosts.empty() && has_route ? Severity::degraded : Severity::failed,
+                   Reason::label_invalid, problem.label + ' ' + problem.what);
+}
+
+void add_label_facts(const edge::Edge& edge, const cluster::Table& view, AppFactList& facts) {
+  for (const auto& [app, problems] : edge.apps().problems()) {
+    const auto port = edge.apps().ports().lower_bound({app, 0});
+    const bool has_route = port != edge.apps().ports().end() && port->first.app == app;
+    const std::string id =
+        has_route ? app_of_port(port->first, port->second, view) : app.substr(0, app.find('@'));
+    for (const edge::LabelProblem& problem : problems) {
+      if (problem.label == "HAPROXY_GROUP") continue;  // see diagnose_edge_group()
+      facts.push_back(unserved_fact(id, diagnose_ingress_label(problem, has_route),
+                                    problem.hosts.empty() ? "" : problem.hosts.front()));
+    }
+  }
+}
+
 }  // namespace
 
 std::string access_rules_error(const edge::Edge& edge) {
@@ -331,16 +367,7 @@ void describe_app_routes(const edge::Edge& edge, const edge::CertificateWatch& c
   const std::string prefix = task_prefix(app);
   for (const auto& [port, served] : edge.apps().ports()) {
     if (!belongs_to_app(port, served, app, prefix)) continue;
-    OutOfService reasons;
-    add_out_of_service(served, view, reasons);
-    const auto excluded = edge.proxy().excluded_ports().find(port);
-    const auto& closed_ports = edge.proxy().closed_ports();
-    const auto closed = closed_ports.find(port);
-    api::EdgeApp described = describe_app_port(
-        port, served, edge.proxy().placement_of(port),
-        excluded == edge.proxy().excluded_ports().end() ? "" : excluded->second.reason,
-        closed == closed_ports.end() ? "" : closed->second, {}, reasons);
-    diagnose_route(described, context, served.omission);
+    api::EdgeApp described = diagnose_port(edge, view, context, port, served);
     if (described.status.is_ok() && errors.contains(port)) described.status = errors.at(port);
     if (!described.routes.empty()) part.routes.push_back(summarize_route(described));
   }
@@ -348,10 +375,42 @@ void describe_app_routes(const edge::Edge& edge, const edge::CertificateWatch& c
   if (problems == edge.apps().problems().end()) return;
   for (const edge::LabelProblem& problem : problems->second) {
     if (problem.label == "HAPROXY_GROUP") continue;  // diagnose_app() knows all nodes' groups
-    const bool has_lost_route = !problem.hosts.empty() || part.routes.empty();
-    part.labels.push_back(diagnosis(has_lost_route ? Severity::failed : Severity::degraded,
-                                    Reason::label_invalid, problem.label + ' ' + problem.what));
+    part.labels.push_back(diagnose_ingress_label(problem, !part.routes.empty()));
   }
+}
+
+std::string app_of_port(const AppPort& port, const ServedPort& served, const cluster::Table& view) {
+  const auto task = served.instances.empty() ? nullptr : view.task(served.instances.front().task);
+  return task == nullptr ? port.app : app_id_of(*task);
+}
+
+AppFactList find_unserved_routes(const edge::Edge& edge, const cluster::Table& view,
+                                 bool has_conflicts) {
+  constexpr std::size_t kMaxRoutes = 1'000;  // limits the pause of the control thread
+  api::Edge context;
+  context.haproxy = haproxy_status(edge, Clock::now());
+  if (has_conflicts) context.shadowed = shadowed_routes(edge);
+  const bool has_node_fault = !context.haproxy.answers || !context.haproxy.last_error.empty();
+  AppFactList facts;
+  for (const auto& [port, served] : edge.apps().ports()) {
+    const bool is_suspect =
+        has_node_fault || served.omission != edge::Omission::none ||
+        edge.proxy().excluded_ports().contains(port) ||
+        edge.proxy().closed_ports().contains(port) ||
+        std::ranges::binary_search(context.shadowed, port.app, {}, &api::ShadowedRoute::app);
+    if (!is_suspect || facts.size() == kMaxRoutes) continue;
+    const api::EdgeApp route = diagnose_port(edge, view, context, port, served);
+    const Reason reason = parse_reason(route.status.reason);
+    const bool is_unserved = reason == Reason::edge || reason == Reason::policy_denied ||
+                             reason == Reason::route_rejected || reason == Reason::route_shadowed;
+    if (!is_unserved || route.routes.empty()) continue;
+    facts.push_back(
+        unserved_fact(app_of_port(port, served, view), route.status, route.routes.front()));
+    facts.back().is_partial |=
+        reason == Reason::route_shadowed;  // the other app serves the clients
+  }
+  add_label_facts(edge, view, facts);
+  return facts;
 }
 
 std::vector<std::string> route_conflicts(const edge::Edge& edge) {

@@ -5,6 +5,7 @@
 
 #include "api/app.hpp"
 #include "cluster/core/table.hpp"
+#include "daemon/diagnosis/app_fact.hpp"
 #include "daemon/http/responses.hpp"
 #include "daemon/http/router.hpp"
 #include "edge/core/routes.hpp"
@@ -12,6 +13,7 @@
 namespace muster::edge {
 class CertificateWatch;
 class Edge;
+struct ServedPort;
 }  // namespace muster::edge
 
 namespace muster::daemon {
@@ -31,6 +33,14 @@ void describe_app_routes(const edge::Edge& edge, const edge::CertificateWatch& c
 /// Describes each route that its owner or an app with instances loses to another app, except for
 /// those with an intended standby.
 std::vector<std::string> route_conflicts(const edge::Edge& edge);
+
+/// Returns the app's ID. Apps of a deployment group, and those of several frameworks, are served
+/// under another name.
+std::string app_of_port(const edge::AppPort& port, const edge::ServedPort& served,
+                        const cluster::Table& view);
+/// Returns the faults of routes and ingress labels that the state of the tasks does not show.
+AppFactList find_unserved_routes(const edge::Edge& edge, const cluster::Table& view,
+                                 bool has_conflicts);
 
 /// Serves HAProxy's statistics as CSV, with the backend names of marathon-lb.
 Reply haproxy_stats_reply(const edge::Edge& edge, const cluster::Table& view);

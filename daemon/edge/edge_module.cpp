@@ -178,21 +178,26 @@ std::shared_ptr<const edge::StatsCollector> EdgeModule::stats() const {
 std::pair<std::string, std::string> EdgeModule::identify(const edge::AppPort& port) const {
   const auto served = edge_->apps().ports().find(port);
   if (served == edge_->apps().ports().end()) return {port.app, ""};
-  // Apps of a deployment group, and those of several frameworks, are served under another name.
-  const auto& instances = served->second.instances;
-  const auto task = instances.empty() ? nullptr : state_.view().task(instances.front().task);
-  return {task == nullptr ? port.app : app_id_of(*task), public_name(served->second.rules)};
+  return {app_of_port(port, served->second, state_.view()), public_name(served->second.rules)};
 }
 
-void EdgeModule::set_route_errors(const std::vector<api::AppFact>& facts) {
+void EdgeModule::set_route_errors(const AppFactList& facts) {
   route_errors_.clear();
-  for (const api::AppFact& fact : facts) {
-    if (fact.kind != "route") continue;
-    for (const auto& [port, served] : edge_->apps().ports()) {
-      if (public_name(served.rules) != fact.target || identify(port).first != fact.app) continue;
-      route_errors_.emplace(port, assess_route(fact));
+  if (facts.empty()) return;
+  std::multimap<std::string, const AppFact*> by_route;
+  for (const AppFact& fact : facts) by_route.emplace(fact.target, &fact);
+  for (const auto& [port, served] : edge_->apps().ports()) {
+    for (auto [entry, end] = by_route.equal_range(public_name(served.rules)); entry != end;
+         ++entry) {
+      const AppFact& fact = *entry->second;
+      if (identify(port).first == fact.app) route_errors_.emplace(port, assess_route(fact));
     }
   }
+}
+
+AppFactList EdgeModule::unserved_routes() const {
+  if (edge_ == nullptr) return {};
+  return find_unserved_routes(*edge_, state_.view(), !route_conflicts_.empty());
 }
 
 // ---- The health port, which is compatible with marathon-lb's port 9090 ----

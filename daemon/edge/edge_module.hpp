@@ -20,6 +20,7 @@ class Edge;
 
 namespace muster::daemon {
 
+struct AppFact;
 class ClusterState;
 class DnsModule;
 class GossipModule;
@@ -60,7 +61,9 @@ class EdgeModule final : public Module {
   /// Returns the ID of the port's app, and the name of its first route.
   std::pair<std::string, std::string> identify(const edge::AppPort& port) const;
   /// Makes the facts of kind `route` part of the status of their routes.
-  void set_route_errors(const std::vector<api::AppFact>& facts);
+  void set_route_errors(const std::vector<AppFact>& facts);
+  /// See find_unserved_routes().
+  std::vector<AppFact> unserved_routes() const;
 
  private:
   struct HealthListener {
