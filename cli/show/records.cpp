@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <fnmatch.h>
+#include <utility>
 
 #include "api/cluster.hpp"
 #include "cli/ask.hpp"
@@ -11,6 +12,8 @@
 
 namespace muster::cli {
 namespace {
+
+constexpr std::size_t kTaskHashLength = 5;  // in `web-h4x2k-s0.marathon.mesos`
 
 std::string show_records(const api::Records& list) {
   if (list.records.empty()) return "no records\n";
@@ -33,10 +36,10 @@ bool is_record_of(const std::string& record, const std::string& name) {
   const std::size_t dot = name.find('.');
   const std::string app = name.substr(0, dot);
   const std::string rest = name.substr(dot, name.find('.', dot + 1) - dot) + ".*";
-  const api::Strings patterns{app, app + "-?????-s[0-9]*", '_' + app + "._???",
-                              "_*._" + app + "._???"};
+  const api::Strings patterns{app, app + "-" + std::string(kTaskHashLength, '?') + "-s+([0-9])",
+                              '_' + app + "._@(tcp|udp)", "_*._" + app + "._@(tcp|udp)"};
   return std::ranges::any_of(patterns, [&](const std::string& pattern) {
-    return fnmatch((pattern + rest).c_str(), record.c_str(), 0) == 0;
+    return fnmatch((pattern + rest).c_str(), record.c_str(), FNM_EXTMATCH) == 0;
   });
 }
 
