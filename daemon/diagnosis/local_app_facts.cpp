@@ -24,9 +24,12 @@ bool is_reportable(const AppFact& fact) {
       return span >= 24s;
     case FactKind::unserved:  // HAProxy restarts sooner; network policy has its own delay
       return span >= 14s || fact.reason == Reason::container_closed;
-    default:
-      return true;
+    case FactKind::marathon:
+    case FactKind::refused:  // the callers are listed before their refusals are lasting
+    case FactKind::not_queued:
+      break;
   }
+  return true;
 }
 
 /// Less than 10% of failures is normal for a route.

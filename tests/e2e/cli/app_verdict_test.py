@@ -45,7 +45,7 @@ def cluster(module_directory):
                            exposed("/allowlist", HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL="10.66.0.0/244"),
                            exposed("/group", HAPROXY_GROUP="extrenal"),
                            exposed("/internal", HAPROXY_GROUP="internal"),
-                           exposed("/rewritten", HAPROXY_0_BACKEND_HTTP_OPTIONS="  http-request deny deny_status 404\n"),
+                           exposed("/rewritten"),
                            exposed("/errors") | {"cmd": f"{SERVE} --health-file missing"},
                            app("/taken", 1, labels={"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "8123"}),
                            app("/typo", 1, portDefinitions=[{"port": 0, "labels": {"VPI_0": "/typo:80"}}]),
@@ -123,6 +123,8 @@ def test_trace_fails_if_only_haproxy_rejects_the_request(cluster):
     def trace():
         return cluster.muster(1, "trace", "http://rewritten.example.org/")
 
+    rule = "http-request return status 404 if { hdr(host) -m beg rewritten }"
+    cluster.sh(1, f"mkdir -p /run/muster-dev/edge.d; echo '{rule}' > /run/muster-dev/edge.d/http.cfg")
     wait_until(lambda: "every instance accepts" in trace().stdout, detail=trace, interval=1)
     assert trace().returncode == PROBLEM
     assert cluster.muster(1, "trace", "http://web.example.org/").returncode == 0
