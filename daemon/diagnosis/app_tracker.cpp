@@ -50,7 +50,8 @@ void add_task(const Task& task, bool had_started, const AppTracker::LabelCheck& 
 }
 
 /// Takes the change of a task that is already counted. A missing task counts as stopping.
-void record_history(const Task* before, const Task* after, TrackedApp& app, TimePoint now) {
+void record_history(const Task* before, const Task* after, bool had_started, TrackedApp& app,
+                    TimePoint now) {
   const Reason from = before != nullptr ? task_reason(*before) : Reason::stopping;
   const Reason to = after != nullptr ? task_reason(*after) : Reason::stopping;
   if (from == Reason::ok && to != Reason::ok) app.shrunk_at = now;
@@ -63,7 +64,11 @@ void record_history(const Task* before, const Task* after, TrackedApp& app, Time
   if (from == Reason::unhealthy && to == Reason::stopping) {
     if (kills.count++ == 0) kills.first = now;
     kills.last = now;
-    kills.has_killed_replacement |= kills.replacements.contains(key_of(*before));
+    kills.had_started |= had_started;
+    if (kills.generations == 0 || kills.replacements.contains(key_of(*before))) {
+      ++kills.generations;
+      kills.replacements.clear();
+    }
   }
   if (kills.count == 0) return;
   if (before == nullptr) kills.replacements.insert(key_of(*after));
@@ -92,7 +97,7 @@ void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels
   for (const auto& [before, after] : delta.tasks) {
     const bool had_started = before != nullptr && remove_task(*before, app_of(*before));
     if (after == nullptr) {
-      record_history(before.get(), nullptr, app_of(*before), now);
+      record_history(before.get(), nullptr, had_started, app_of(*before), now);
       continue;
     }
     TrackedApp& app = app_of(*after);
@@ -102,7 +107,7 @@ void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels
     }
     add_task(*after, had_started, check_labels, app);
     if (task_reason(*after) == Reason::ok) app.progress_at = now;
-    record_history(before.get(), after.get(), app, now);
+    record_history(before.get(), after.get(), had_started, app, now);
     // The history of the first state is unknown. A restart must neither hide nor invent an outage.
     app.has_served |=
         !has_complete_state_ && group_of(task_reason(*after)) == ReasonGroup::task_fault;

@@ -29,11 +29,13 @@ struct TrackedApp {
     std::uint64_t count = 0;
     TimePoint first = {};
     TimePoint last = {};
-    std::set<TaskKey> replacements = {};  // the tasks that have started since the first kill
-    bool has_killed_replacement = false;
+    std::uint64_t generations = 0;  // that were killed, each a replacement of the previous one
+    std::set<TaskKey> replacements = {};  // the tasks of the next generation
+    bool had_started = false;             // a killed task was past its grace period
 
-    /// A deployment also kills unhealthy tasks, but not their replacements.
-    bool is_loop() const { return count >= 3 && has_killed_replacement; }
+    /// A deployment also kills unhealthy tasks, but not their replacements. Forced deployments can
+    /// do so to tasks that are still starting.
+    bool is_loop() const { return count >= 3 && generations >= (had_started ? 2U : 3U); }
   };
 
   /// Returns true if tasks are missing, but not because the app has lost all of them.

@@ -1,7 +1,7 @@
 """The verdict on apps without tasks, with a stub Marathon that has a launch queue."""
 
 from testkit import wait_until
-from testkit.cluster import Cluster
+from testkit.cluster import Cluster, app
 from testkit.web import Handler, Server
 
 ADDRESS = ("10.66.0.1", 8081)
@@ -9,7 +9,7 @@ ADDRESS = ("10.66.0.1", 8081)
 APPS = [{"id": name, "instances": 1, "tasks": [], "deployments": [{"id": "group"}]} for name in ("/db", "/web")]
 RESPONSES = {"/v2/info": {"frameworkId": "stub", "version": "1.11.26", "elected": True, "leader": "10.66.0.1:8081"},
              "/v2/apps": {"apps": APPS}, "/v2/queue": {"queue": [{"app": APPS[0]}]},
-             **{f"/v2/apps{app['id']}": {"app": app} for app in APPS}}
+             **{f"/v2/apps{one['id']}": {"app": one} for one in APPS}}
 
 
 class Marathon(Handler):
@@ -20,13 +20,13 @@ class Marathon(Handler):
 
 def test_only_the_queued_app_has_failed_even_after_marathon_stops():
     def records():
-        return {row["id"]: row["health"] for row in cluster.get(1, "/v1/apps")}
+        return {row["id"]: row["health"] for row in cluster.get(1, "/v1/apps") if row["id"] != "/other"}
 
     def states():
         return {name: health["status"]["state"] for name, health in records().items()}
 
     expected = {"/db": "failed", "/web": "inactive"}
-    with Cluster([], nodes=1, config='[marathon]\nurls = ["http://10.66.0.1:8081"]\n') as cluster:
+    with Cluster([app("/other", 1)], nodes=1, config='[marathon]\nurls = ["http://10.66.0.1:8081"]\n') as cluster:
         with cluster.entered(1):
             marathon = Server(ADDRESS, Marathon)
         try:

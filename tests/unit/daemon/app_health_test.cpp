@@ -274,6 +274,20 @@ TEST_CASE_FIXTURE(WebApp, "a deployment that replaces unhealthy tasks is no cras
   CHECK(state(31) == "ok ok");
 }
 
+TEST_CASE_FIXTURE(WebApp, "tasks that never pass their check are a loop in the third generation") {
+  const auto starting = [](int number) {
+    Task made = instance(number, Health::unchecked);
+    made.health_by_marathon = Health::unhealthy;
+    return made;
+  };
+  for (const int second : {10, 20, 30}) {
+    apply(second, {added(starting(second)), added(starting(second + 1))});
+    CHECK(state(second) == "inactive unhealthy");
+    apply(second + 5, {removed(starting(second)), removed(starting(second + 1))});
+  }
+  CHECK(state(35) == "failed crash_loop");
+}
+
 TEST_CASE_FIXTURE(WebApp, "an app in a crash loop has not failed while a task is known to work") {
   for (const int second : {10, 12, 15}) crash(second);
   SUBCASE("it has passed its check") {
