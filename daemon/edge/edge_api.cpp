@@ -384,17 +384,27 @@ std::string app_of_port(const AppPort& port, const ServedPort& served, const clu
   return task == nullptr ? port.app : app_id_of(*task);
 }
 
-AppFactList find_unserved_routes(const edge::Edge& edge, const cluster::Table& view,
-                                 bool has_conflicts) {
+AppFactList find_unserved_routes(const edge::Edge& edge, const edge::CertificateWatch& certificates,
+                                 const cluster::Table& view, bool has_conflicts) {
   constexpr std::size_t kMaxRoutes = 1'000;  // limits the pause of the control thread
   api::Edge context;
   context.haproxy = haproxy_status(edge, Clock::now());
+  if (certificates.report() && !certificates.report()->rejected.empty()) {
+    context.certificates = describe_certificates(certificates, edge.apps());
+  }
+  std::set<std::string> expired_hosts;
+  for (const api::Certificate& expired : context.certificates.expired) {
+    expired_hosts.insert(expired.hosts.begin(), expired.hosts.end());
+  }
+  const auto is_expired = [&](const std::string& host) { return expired_hosts.contains(host); };
   if (has_conflicts) context.shadowed = shadowed_routes(edge);
-  const bool has_node_fault = !context.haproxy.answers || !context.haproxy.last_error.empty();
+  const bool has_node_fault = !context.haproxy.answers || !context.haproxy.last_error.empty() ||
+                              context.haproxy.at_connection_limit;
   AppFactList facts;
   for (const auto& [port, served] : edge.apps().ports()) {
     const bool is_suspect =
         has_node_fault || served.omission != edge::Omission::none ||
+        std::ranges::any_of(served.rules.hosts, is_expired) ||
         edge.proxy().excluded_ports().contains(port) ||
         edge.proxy().closed_ports().contains(port) ||
         std::ranges::binary_search(context.shadowed, port.app, {}, &api::ShadowedRoute::app);

@@ -39,8 +39,8 @@ std::vector<std::string> route_conflicts(const edge::Edge& edge);
 std::string app_of_port(const edge::AppPort& port, const edge::ServedPort& served,
                         const cluster::Table& view);
 /// Returns the faults of routes and ingress labels that the state of the tasks does not show.
-AppFactList find_unserved_routes(const edge::Edge& edge, const cluster::Table& view,
-                                 bool has_conflicts);
+AppFactList find_unserved_routes(const edge::Edge& edge, const edge::CertificateWatch& certificates,
+                                 const cluster::Table& view, bool has_conflicts);
 
 /// Serves HAProxy's statistics as CSV, with the backend names of marathon-lb.
 Reply haproxy_stats_reply(const edge::Edge& edge, const cluster::Table& view);

@@ -197,7 +197,7 @@ void EdgeModule::set_route_errors(const AppFactList& facts) {
 
 AppFactList EdgeModule::unserved_routes() const {
   if (edge_ == nullptr) return {};
-  return find_unserved_routes(*edge_, state_.view(), !route_conflicts_.empty());
+  return find_unserved_routes(*edge_, *certificates_, state_.view(), !route_conflicts_.empty());
 }
 
 // ---- The health port, which is compatible with marathon-lb's port 9090 ----
