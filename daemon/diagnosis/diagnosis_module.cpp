@@ -255,8 +255,8 @@ std::optional<AppFacts> DiagnosisModule::local_facts(const std::string& name) co
       .id = name.starts_with('/') ? name : '/' + name,
       .tasks = tasks_of_app(modules_.state.task_index(), modules_.scheduler.parse_app(name))};
   if (facts.tasks.empty()) {
-    bool is_known =
-        modules_.apps.health_of(facts.id, modules_.apps.known_facts()).since_seconds.has_value();
+    const api::AppHealth health = modules_.apps.health_of(facts.id, modules_.apps.known_facts());
+    bool is_known = health.since_seconds || health.wanted > 0;
     for (const auto& entry : view.frameworks()) {
       facts.is_suspended |= modules_.scheduler.is_suspended(entry.first, facts.id);
       is_known |= modules_.scheduler.find_app(entry.first, facts.id) != nullptr;
