@@ -16,6 +16,10 @@ def problem(node, kind):
     return next((one for one in node.daemon.get("/v1/status")["problems"] if one["kind"] == kind), {"text": ""})
 
 
+def verdict(node, app_id):
+    return next(row["health"]["status"]["reason"] for row in node.daemon.get("/v1/apps") if row["id"] == app_id)
+
+
 def app_states(node):
     return {one["app"]: one["status"]["state"] for one in node.state()["apps"]}
 
@@ -112,6 +116,7 @@ def test_certificates_that_clients_reject_are_reported(root):
         assert problem(node, "certificates")["level"] == "warn"
         install(previous=valid_from("web.test", long_ago).pem)
         wait_until(lambda: problem(node, "certificates")["level"] == "bad" and app_states(node)["/web"] == "degraded")
+        wait_until(lambda: verdict(node, "/web") == "edge", interval=1)
 
 
 def test_the_connection_limit_is_named():
@@ -124,4 +129,5 @@ def test_the_connection_limit_is_named():
                 clients.enter_context(socket.create_connection(("127.0.0.1", 10006)))
             wait_until(lambda: "maxconn" in problem(node, "edge")["text"], "the limit is reported")
             assert app_states(node)["/web"] == "degraded"
+            wait_until(lambda: verdict(node, "/web") == "edge", interval=1)
         wait_until(lambda: not problem(node, "edge")["text"] and app_states(node)["/web"] == "ok", "the report ends")
