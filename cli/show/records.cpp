@@ -34,7 +34,8 @@ std::string records_path(const std::string& part) {
 bool is_record_of(const std::string& record, const std::string& name) {
   if ((record + name).find(".l4lb.") != std::string::npos) return record.starts_with(name);
   const std::size_t dot = name.find('.');
-  const std::string app = name.substr(0, dot);
+  std::string app;  // an app in a group is both `web-shop` and `web.shop`
+  for (const char c : name.substr(0, dot)) app += c == '-' ? "[-.]" : std::string{c};
   const std::string rest = name.substr(dot, name.find('.', dot + 1) - dot) + ".*";
   const api::Strings patterns{app, app + "-" + std::string(kTaskHashLength, '?') + "-s+([0-9])",
                               '_' + app + "._@(tcp|udp)", "_*._" + app + "._@(tcp|udp)"};
@@ -51,7 +52,8 @@ int records_of_app(const Target& target, const std::string& id) {
   for (const api::AppDnsName& entry : app->names) {
     const std::string& name = entry.name;
     if (std::exchange(previous, name) == name) continue;
-    const auto response = ask_daemon(target, records_path(name.substr(0, name.find('.'))));
+    const auto response =
+        ask_daemon(target, records_path(name.substr(0, name.find_first_of("-."))));
     if (!response) return complain(target, response.error());
     const auto found = api::from_json<api::Records>(*response);
     all.serial = found.serial;
