@@ -285,6 +285,8 @@ def test_container_never_passes_as_its_node(overlay, tenants):
 
 def test_masqueraded_connection_ends_when_its_target_is_reported(overlay, tenants):
     first, second, _ = overlay.nodes
+    # A daemon that another test has restarted keeps the kernel's host ports until Mesos has confirmed its state.
+    wait_until(lambda: ". 31000 : 9." not in second.sh("nft list table ip muster_policy"), "the port's previous owner is forgotten", interval=0.25)
     server = overlay.attach(first, "late", ports=[(31000, 8000, "tcp")])
     with connection(second, server, first.address, 31000) as allowed, connection(tenants[1], server, first.address, 31000) as (denied, _):
         overlay.announce(server, labels=task_labels("late", "@nodes"))
