@@ -149,6 +149,7 @@ HttpResponse planned_vips_response(const ClusterDelta& cluster, const VipFilter&
 
 DiagnosisModule::DiagnosisModule(const Dependencies& modules)
     : modules_{modules}, probes_{modules.runtime.control()} {
+  modules_.apps.add_condition_source([&policy = modules_.policy] { return policy.closed_tasks(); });
   modules_.queries.set_serving_checks(
       {.failure = [this](const TaskList& tasks) { return serving_failure(tasks); },
        .refusal = [this](TaskList tasks) { return refusal(std::move(tasks)); },

@@ -293,17 +293,18 @@ void PolicyModule::track_closed_containers(TimePoint now) {
   }
 }
 
-std::vector<api::AppFact> PolicyModule::closed_tasks() const {
-  std::vector<api::AppFact> facts;
+AppFactList PolicyModule::closed_tasks() const {
+  AppFactList facts;
   if (!local_ || !local_->enforces({})) return facts;
   for (const auto& [address, since] : closed_since_) {
     const auto closed = find_closed_container(*local_, address);
     if (!closed || Clock::now() - since < kClosedTaskDelay) continue;
     for (const Task* task : local_->index.running_tasks(address)) {
       facts.push_back({.app = app_id_of(*task),
-                       .kind = "unserved",
+                       .kind = FactKind::unserved,
                        .target = task->id.str(),
-                       .detail = closed->cause + "; " + closed->fix});
+                       .detail = closed->cause + "; " + closed->fix,
+                       .reason = Reason::container_closed});
     }
   }
   return facts;

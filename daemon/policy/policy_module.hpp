@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "api/diagnosis.hpp"
 #include "base/io/log_once.hpp"
+#include "daemon/diagnosis/app_fact.hpp"
 #include "daemon/policy/denial_log.hpp"
 #include "daemon/policy/local_policy.hpp"
 #include "daemon/runtime.hpp"
@@ -37,7 +37,7 @@ class PolicyModule final : public Module {
   /// Returns this node's part of /v1/policy.
   api::Policy local_part() const;
   /// Returns a fact for each running task of this node whose container has been closed for a while.
-  std::vector<api::AppFact> closed_tasks() const;
+  AppFactList closed_tasks() const;
   bool is_on() const noexcept { return local_.has_value(); }
 
  private:

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 import pytest
 
-from testkit import MUSTER, mentions, require_ipv6, wait_until
+from testkit import MUSTER, line_mentions, mentions, require_ipv6, wait_until
 from testkit.docker import PORT, SETTINGS, Engine, engine_path
 from testkit.mesos import labels, port
 from testkit.netns import address_family
@@ -294,7 +294,7 @@ def test_container_keeps_its_rules_until_it_exits_or_another_task_has_its_addres
             wait_until(lambda: site.verdicts(callers, new.address) == [REFUSED, ALLOWED, ALLOWED], "the new task's labels apply")
 
 
-def test_task_that_is_stuck_in_killing_does_not_close_its_successors(site):
+def test_long_task_that_is_stuck_in_killing_does_not_close_its_successors(site):
     callers = ("docker-web1", "docker-other1", "docker-other2", "process1")
     with site.app(2, "stuck") as stuck:
         stuck.report("stuck", "web")
@@ -343,7 +343,11 @@ def test_long_closed_container_is_reported_until_its_task_ends(site):
                        detail=node.api.problems, interval=0.5)
             assert site.verdicts(["docker-web1"], closed.address) == [REFUSED]
             assert mentions(other.run(MUSTER, "trace", "--from", "docker-web1", f"{closed.address}:{PORT}").stdout, "denied", "closed", cause)
-    wait_until(lambda: "closed" not in problems(node), "the problem has ended", interval=0.25)
+            for viewer in (node, other):
+                wait_until(lambda: line_mentions(viewer.muster("apps").stdout, f"/{closed.name}", "failed", "closed"), "the app has failed",
+                           detail=lambda: viewer.muster("apps").stdout, interval=1)
+                assert mentions(viewer.run(MUSTER, "trace", f"/{closed.name}").stdout, "closed", cause)
+    wait_until(lambda: "closed" not in problems(node) + other.muster("apps").stdout, "the problem has ended", interval=0.25)
 
 
 def test_broadcast_multicast_and_link_local_packets_do_not_reach_a_neighbor(site):

@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from testkit import MUSTER, check_duration, mentions, require_ipv6, require_programs, wait_until
+from testkit import MUSTER, check_duration, line_mentions, mentions, require_ipv6, require_programs, wait_until
 from testkit.cni import host_link
 from testkit.mesos import port
 from testkit.netns import address_family
@@ -482,6 +482,8 @@ def test_container_stays_closed_if_its_file_is_lost(overlay, tenants):
     wait_until(lambda: mentions(db.node.muster("policy").stdout, "/db is closed", db.link), "the container is reported", interval=0.25)
     done = other.node.run(MUSTER, "trace", "--from", other.address, f"{db.address}:80")
     assert done.returncode == 3 and mentions(done.stdout, "closed", db.link), done
+    wait_until(lambda: line_mentions(other.node.muster("apps").stdout, "/db", "failed", "closed"), "another node reports the app",
+               detail=lambda: other.node.muster("apps").stdout, interval=1)
 
 
 def test_audit_counts_and_suggests_without_denying(overlay, tenants):
