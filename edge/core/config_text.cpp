@@ -228,10 +228,15 @@ std::string self_test_lines(const Frontend& frontend, const std::string& rules) 
   return is_service_port ? out + "  use_backend muster_self_test" + condition : out;
 }
 
-/// Returns a line that applies to a start of HAProxy, but not to a reload. After a crash or a
-/// reboot, HAProxy starts before the daemon could change its files.
-std::string only_at_start(const std::string& line) {
-  return ".if !defined(HAPROXY_MWORKER_REEXEC)\n  " + line + "\n.endif\n";
+/// Returns lines that apply to a new HAProxy, but not to a reload of the running one. After a crash
+/// or a reboot, HAProxy starts before the daemon could change its files. The lines also apply to
+/// the new one's reloads: a variable lasts through these up to HAProxy 3.0, and systemd's ID
+/// always.
+std::string only_after_start(const std::string& lines, const MainSettings& settings) {
+  const std::string& id = settings.running_invocation;
+  return ".if !defined(HAPROXY_MWORKER_REEXEC) || defined(MUSTER_STARTED_CLOSED)" +
+         (id.empty() ? id : " || strneq(\"$INVOCATION_ID\"," + id + ')') + "\n  " + lines +
+         "\n.endif\n";
 }
 
 /// Writes every frontend, so that none can omit the operator's rules.
@@ -243,7 +248,7 @@ std::string frontend_text(const Frontend& frontend, const MainSettings& settings
   return "\nfrontend " + frontend.name +
          (frontend.mode == Mode::http ? " from muster_http\n" : " from muster_tcp\n") +
          self_test_lines(frontend, rules) + frontend.prologue + rules + frontend.routing +
-         (closes ? only_at_start("disabled") : "");
+         (closes ? only_after_start("disabled", settings) : "");
 }
 
 std::string bind_lines(const MainSettings& settings, const std::string& ports,
@@ -366,8 +371,11 @@ std::string main_config_text(const MainSettings& settings, const ServicePorts& p
   const std::string body = main_config_body(reloaded, ports, frontend_rules);
   const std::string head =
       std::string{kFileHeader} + "global\n" + std::string{kDescription} + digest(body) + '\n';
-  if (settings.closed_at_start.empty()) return head + body;
-  return head + only_at_start("description " + std::string{kStartedClosed}) +
+  if (settings.closed_at_start.empty()) return head + "  unsetenv MUSTER_STARTED_CLOSED\n" + body;
+  return head +
+         only_after_start(
+             "setenv MUSTER_STARTED_CLOSED 1\n  description " + std::string{kStartedClosed},
+             settings) +
          main_config_body(settings, ports, frontend_rules);
 }
 

@@ -73,9 +73,10 @@ struct MainSettings {
   std::vector<NodeListener> node_listeners;
   bool unfiltered_passthrough = false;    // passthrough apps may bypass the rules in http.cfg
   std::vector<PortRange> reserved_ports;  // closed to apps, unless they are in `ports`
-  /// The rule files whose ports close when HAProxy starts, but not when it reloads. Such a process
-  /// reports kStartedClosed as its digest. This member does not affect the file's digest.
+  /// The rule files whose ports are closed, except when the running HAProxy reloads. Any other
+  /// HAProxy reports kStartedClosed as its digest. This member does not affect the file's digest.
   std::set<std::string> closed_at_start = {};
+  std::string running_invocation = {};  // systemd's ID of the running HAProxy, if it has one
   /// `additions` with the files that HAProxy has loaded but could not load again, if there are any.
   /// A process that runs these needs no reload.
   std::optional<Additions> retained_additions = {};

@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "base/fields.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
 namespace {
@@ -80,6 +81,8 @@ std::optional<ProcessInfo> parse_process_info(std::string_view response) {
   ProcessInfo info;
   while (!response.empty()) {
     const std::string_view line = take_field(response, '\n');
+    if (line.starts_with("INVOCATION_ID=") && consists_of(line, "_="))
+      info.invocation = line.substr(line.find('=') + 1);
     const std::size_t colon = line.find(": ");
     if (colon == std::string_view::npos) continue;
     const std::string_view name = line.substr(0, colon);

@@ -29,6 +29,7 @@ struct ProcessInfo {
   std::uint64_t uptime_seconds = 0;
   std::uint64_t connections = 0;
   std::uint64_t max_connections = 0;
+  std::string invocation = {};  // from `show env INVOCATION_ID`, if that follows
   friend bool operator==(const ProcessInfo&, const ProcessInfo&) = default;
 };
 /// Parses `show info`. Returns nothing for any other text.

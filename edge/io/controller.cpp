@@ -228,7 +228,7 @@ asio::awaitable<void> Edge::Controller::wait() {
 asio::awaitable<void> Edge::Controller::poll_haproxy() {
   next_poll_ = Clock::now() + (schedule_.in_progress() ? kBusyTick : kPollInterval);
   auto work = [socket = options_.settings.stats_socket] {
-    return query_socket(socket, "show info");
+    return query_socket(socket, "show info;show env INVOCATION_ID");
   };
   auto working = on_worker<Result<std::string>>(worker_, std::move(work));
   const auto response = co_await std::move(working);
@@ -247,11 +247,9 @@ asio::awaitable<void> Edge::Controller::poll_haproxy() {
     recovery_.record_new_process();
     next_settings_check_ = {};  // it may have loaded a list that is still being written
   }
-  if (new_process && info->description == kStartedClosed) {
-    additions_.is_loaded_unknown = true;
-    invalidate_settings();
-    schedule_.withdraw();  // a reload would open the ports, until the files close them too
-  }
+  if (new_process && info->description == kStartedClosed) keep_ports_closed();
+  const bool is_new_invocation = std::exchange(invocation_, info->invocation) != info->invocation;
+  if (is_new_invocation && !proxy_.settings().closed_at_start.empty()) invalidate_settings();
   if (new_process || Clock::now() >= next_state_read_) co_await read_haproxy_state();
   co_await follow_reload();
 }
@@ -406,6 +404,13 @@ void Edge::Controller::invalidate_settings() {
   ++settings_generation_;
 }
 
+/// HAProxy has started without its access rules. The files must say so before the next reload.
+void Edge::Controller::keep_ports_closed() {
+  additions_.is_loaded_unknown = true;
+  invalidate_settings();
+  schedule_.withdraw();
+}
+
 void Edge::Controller::check_settings() {
   const TimePoint now = Clock::now();
   if (checking_settings_ || (!settings_stale_ && now < next_settings_check_)) return;
@@ -451,6 +456,7 @@ void Edge::Controller::apply_settings(bool tls, FileVersions versions,
   if (selection) {
     if (count_closed(selection->active) < count_closed(additions_.active)) schedule_.skip_pause();
     settings.closed_at_start = std::move(selection->closed_at_start);
+    settings.running_invocation = settings.closed_at_start.empty() ? "" : invocation_;
     next_file_retry_ =
         selection->rejected.empty() ? TimePoint::max() : now + options_.rejected_retry_interval;
     if (!selection->validated) next_file_retry_ = now;
@@ -639,6 +645,9 @@ asio::awaitable<void> Edge::Controller::report_unreachable(ErrorCode error) {
   lacks_stats_socket_ = is_closed && !has_no_listener(options_.master_socket);
   if (lacks_stats_socket_) {
     status_.config_digest.clear();  // makes a reload due
+    if (!proxy_.settings().closed_at_start.empty() && !additions_.is_loaded_unknown &&
+        !schedule_.in_progress())
+      keep_ports_closed();
     co_await follow_reload();
   } else if (is_closed && schedule_.in_progress()) {
     end_reload("HAProxy exited during a reload");

@@ -60,6 +60,7 @@ class Edge::Controller {
   // The files in edge.d, and the certificate list.
   void check_settings();
   void invalidate_settings();
+  void keep_ports_closed();
   void apply_settings(bool tls, FileVersions versions, std::optional<FileSelection> selection);
   void set_additions(MainSettings& settings);
 
@@ -114,6 +115,7 @@ class Edge::Controller {
   /// Only the master process is reachable. For example, HAProxy has started with a file that a
   /// power loss left empty.
   bool lacks_stats_socket_ = false;
+  std::string invocation_;  // see ProcessInfo
 
   std::shared_ptr<ConfigDirectory> directory_;  // used on the disk thread
   bool directory_loaded_ = false;

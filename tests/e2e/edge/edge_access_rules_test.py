@@ -78,7 +78,8 @@ def test_first_version_with_a_typo_closes_only_its_own_ports(node):
     assert {one["app"]: one["status"]["state"] for one in node.state()["apps"]}["/db"] == "failed"
 
 
-def test_rejected_first_version_closes_its_ports_only_at_the_next_start(node):
+def test_rejected_first_version_closes_its_ports_only_at_the_next_start(node, monkeypatch):
+    monkeypatch.setenv("INVOCATION_ID", "0123abcd")  # as systemd does
     node.start()
     wait_for_app("web.test")
     wait_until(node.is_settled, "HAProxy has the configuration")
@@ -95,6 +96,7 @@ def test_rejected_first_version_closes_its_ports_only_at_the_next_start(node):
     node.restart_haproxy_without_daemon()
     wait_until(lambda: request("any", port=SERVICE_PORT)[0] == 200, "the service ports open")
     assert not is_listening(80)
+    node.install_certificates()  # reloads HAProxy
     node.start_daemon()
     wait_until(lambda: is_listening(80) or (node.files / "edge.d-loaded/http.cfg").exists(), "the daemon reloads HAProxy")
     assert not is_listening(80) and health() == 503
