@@ -1,7 +1,6 @@
 #include "edge/core/rule_files.hpp"
 
 #include <algorithm>
-#include <initializer_list>
 #include <span>
 #include <vector>
 
@@ -46,36 +45,24 @@ std::string unless_allowed(std::vector<std::string> rule) {
   return join(rule, " ");
 }
 
-bool has_prefix(std::string_view word, std::initializer_list<std::string_view> prefixes) {
-  return std::ranges::any_of(prefixes, [word](auto prefix) { return word.starts_with(prefix); });
-}
-
-/// Returns true for a rule that edits a header, or that routes by scheme, host or path alone. Any
-/// other rule with `unless` may be a misspelled denial, or a redirect to a login page.
-bool admits_everyone(std::span<const std::string> rule, std::span<const std::string> condition) {
-  const std::string& action = rule[rule.size() > 1 && rule[0].starts_with("http-") ? 1 : 0];
-  const bool tests_url = condition.size() > 2 &&
-                         std::ranges::find(condition, "}") == condition.end() - 1 &&
-                         has_prefix(condition[2], {"ssl_fc", "path", "hdr(host)", "req.hdr(host)"});
-  return has_prefix(action, {"add-", "del-", "replace-", "set-"}) || is_one_of(rule, "scheme") ||
-         (tests_url && has_prefix(action, {"redirect", "use_backend"}));
-}
-
-/// A test of the client counts too, because the action may be misspelled or a redirect.
+/// A test of the client counts too, because the action may be misspelled or a redirect. For the
+/// same reason, `unless` counts, except where it only concerns HTTPS or a response header.
 bool is_access_rule(std::string_view line) {
-  constexpr std::size_t kActionWords = 3;  // values follow, as in `set-header X-Frame-Options DENY`
   constexpr auto kDenials = std::to_array<std::string_view>(
       {"auth", "block", "deny", "reject", "reqdeny", "reqideny", "silent-drop", "tarpit"});
-  const std::vector<std::string> words = line_words(ascii_lower(line));
-  bool in_condition = false;
-  for (std::size_t i = 0; i < words.size(); ++i) {
-    const std::string& word = words[i];
-    in_condition = in_condition || word == "if" || word == "unless" || word.ends_with('{');
-    if (i >= kActionWords && !in_condition) continue;
-    if (is_one_of(kDenials, word) || has_prefix(word, {"src", "http_auth", "ssl_c_"})) return true;
-    if (word == "unless" && !admits_everyone(words, std::span{words}.subspan(i))) return true;
-  }
-  return false;
+  const std::vector<std::string> words = line_words(line);
+  const bool is_header = words.size() > 2 &&
+                         (words[1].ends_with("header") || words[1].find("-h") != std::string::npos);
+  const bool is_harmless = is_one_of(words, "scheme") ||
+                           (is_header && is_one_of(words, "http-response")) ||
+                           ((is_header || is_one_of(words, "redirect")) &&
+                            join(words, " ").ends_with("unless { ssl_fc }"));
+  return std::ranges::any_of(words, [&](const std::string& word) {
+    const bool is_value = is_header && &word - words.data() == 3;
+    return (is_one_of(kDenials, ascii_lower(word)) && !is_value) ||
+           (ascii_lower(word) == "unless" && !is_harmless) || word.starts_with("src") ||
+           word.starts_with("http_auth") || word.starts_with("ssl_c_");
+  });
 }
 
 }  // namespace

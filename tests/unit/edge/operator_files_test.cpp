@@ -55,8 +55,7 @@ TEST_CASE("edge files: only a file that may restrict a client has access rules")
   for (const char* text : {"http-response set-heder X-Frame-Options DENY",
                            "http-request del-header X-Forwarded-Proto unless { ssl_fc }",
                            "http-request redirect scheme https unless is_secure",
-                           "redirect prefix https://a.org unless { hdr(host) -i a.org }",
-                           "use_backend old unless { path_beg /new }"}) {
+                           "redirect location https://a.org/ unless { ssl_fc }"}) {
     CHECK_MESSAGE(!has_access_rules(text), std::string{text});
   }
   for (const char* text :
@@ -65,7 +64,10 @@ TEST_CASE("edge files: only a file that may restrict a client has access rules")
         "http-request return status 403 { src ::1 }",
         "http-request return status 403 unless { hdr(x-token) secret }",
         "redirect location /login unless { path /login } || { cook(id) 1 }",
-        "use_backend login unless is_signed_in"}) {
+        "use_backend blocked unless { hdr(host) -f /list }",
+        "tcp-request session set-var(sess.ip) src",
+        "http-request del-header X-User unless { hdr(x-key) -f /list }",
+        "redirect location /login unless { ssl_fc_has_crt }"}) {
     CHECK_MESSAGE(has_access_rules(text), std::string{text});
   }
 }
