@@ -19,8 +19,13 @@ using asio::ip::tcp;
 
 namespace {
 
-/// Local errors, such as descriptor exhaustion or a missing route, are not the backend's fault.
-ProbeResult result_of(const ErrorCode& error) {
+/// Local errors, such as descriptor exhaustion, are not the backend's fault.
+ProbeResult result_of(const ErrorCode& error, bool requires_route) {
+  // The last two are the errors of a `prohibit` and a `blackhole` route.
+  const bool lacks_route = error == asio::error::network_unreachable ||
+                           error == asio::error::access_denied ||
+                           error == asio::error::invalid_argument;
+  if (lacks_route && requires_route) return ProbeResult::unreachable;
   if (error == asio::error::connection_refused) return ProbeResult::refused;
   if (error == asio::error::host_unreachable) return ProbeResult::unreachable;
   if (error == asio::error::timed_out) return ProbeResult::timed_out;
@@ -66,7 +71,7 @@ struct BackendProber::Probe {
 
 void BackendProber::start(const Endpoint& backend, bool is_protected,
                           std::function<void(ProbeResult)> done) {
-  const auto probe = std::make_shared<Probe>(control_, timeout_, std::move(done));
+  const auto probe = std::make_shared<Probe>(control_, options_.timeout, std::move(done));
   in_flight_.insert(probe);
   if (is_protected && !open_for_policy(probe->socket, backend.address.family(), next_port_)) {
     // Policy might deny an ordinary probe, which would eject a healthy backend.
@@ -86,7 +91,8 @@ void BackendProber::start(const Endpoint& backend, bool is_protected,
         probe->close();
         const auto self = weak.lock();
         if (!self || self->in_flight_.erase(probe) == 0) return;
-        probe->done(probe->expired ? ProbeResult::timed_out : result_of(error));
+        probe->done(probe->expired ? ProbeResult::timed_out
+                                   : result_of(error, self->options_.requires_route));
       });
 }
 

@@ -18,8 +18,13 @@ class BackendProber : public std::enable_shared_from_this<BackendProber> {
   /// The kernel needs 3 s to report that a host on the local subnet is unreachable.
   static constexpr Duration kTimeout{4000};
 
-  explicit BackendProber(boost::asio::any_io_executor control, Duration timeout = kTimeout)
-      : control_{std::move(control)}, timeout_{timeout} {}
+  struct Options {
+    Duration timeout;
+    bool requires_route;  // a backend without a route on this node is unreachable
+  };
+
+  explicit BackendProber(boost::asio::any_io_executor control, Options options = {kTimeout, false})
+      : control_{std::move(control)}, options_{options} {}
   BackendProber(const BackendProber&) = delete;
   BackendProber& operator=(const BackendProber&) = delete;
   ~BackendProber() { stop(); }
@@ -33,7 +38,7 @@ class BackendProber : public std::enable_shared_from_this<BackendProber> {
   struct Probe;
 
   boost::asio::any_io_executor control_;
-  Duration timeout_;
+  Options options_;
   std::set<std::shared_ptr<Probe>> in_flight_;
   unsigned next_port_ = 0;  // counts the source ports used for protected backends
 };

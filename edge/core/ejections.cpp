@@ -11,31 +11,29 @@ Vip probe_group(const Endpoint& instance) {
   return {Protocol::tcp, instance};
 }
 
-/// Returns the instances whose return would take a route back from another app. HAProxy would have
-/// no other instance for a retry, so a wrong guess would fail requests.
-std::set<Endpoint> replaced_instances(const Apps& apps) {
+/// Returns the ejected instances that may return without a successful probe. Their port needs a
+/// usable instance for retries, or must be serving clients. Otherwise, a wrong guess would take a
+/// route back from its standby, or hide an outage.
+std::set<Endpoint> safe_to_restore(const Apps& apps, const std::set<AppPort>& responding) {
   std::set<Endpoint> instances;
-  const auto add = [&](const AppPort& port) {
-    const auto served = apps.ports().find(port);
-    if (served == apps.ports().end() || served->second.rules.availability == Availability::usable)
-      return;
-    for (const Instance& one : served->second.instances) instances.insert(one.endpoint);
-  };
-  for (const Shadowed& route : apps.routes().shadowed()) add(route.loser);
-  for (const auto& [key, route] : apps.routes().paths()) {
-    if (!route.canary) continue;
-    add(route.to);
-    add(route.canary->to);
+  for (const auto& [port, served] : apps.ports()) {
+    if (served.rules.availability != Availability::usable && !responding.contains(port)) continue;
+    for (const Instance& one : served.instances) {
+      if (one.failure != ConnectFailure::none) instances.insert(one.endpoint);
+    }
   }
   return instances;
 }
 
 }  // namespace
 
-void Ejections::review(const std::set<Endpoint>& suspects, const Apps& apps, TimePoint now) {
-  for (const Endpoint& instance : suspects) {
-    schedule_.request(probe_group(instance), instance);
-    if (failures_.contains(instance)) penalties_.at(instance).last_failure = now;
+void Ejections::review(const RecentTraffic& traffic, const Apps& apps, TimePoint now) {
+  for (const Endpoint& instance : traffic.suspects) {
+    const bool is_scheduled = schedule_.request(probe_group(instance), instance);
+    const auto penalty = penalties_.find(instance);
+    if (penalty == penalties_.end()) continue;
+    penalty->second.last_failure = now;
+    if (is_scheduled) eject(instance, penalty->second.failure, now);  // its last probe has failed
   }
   std::erase_if(penalties_, [&](const auto& entry) {
     return !failures_.contains(entry.first) &&
@@ -43,11 +41,12 @@ void Ejections::review(const std::set<Endpoint>& suspects, const Apps& apps, Tim
   });
   if (failures_.empty()) return;
   const std::set<Endpoint> existing = apps.unreachable_endpoints();
-  const std::set<Endpoint> replaced = replaced_instances(apps);
+  const std::set<Endpoint> restorable = safe_to_restore(apps, traffic.responding);
   for (const auto& [instance, failure] : std::exchange(failures_, {})) {
     const Penalty& penalty = penalties_.at(instance);
-    if (existing.contains(instance) &&
-        (now - penalty.last_failure < penalty.duration || replaced.contains(instance))) {
+    const bool has_expired =
+        now - penalty.last_failure >= penalty.duration && restorable.contains(instance);
+    if (traffic.suspects.contains(instance) || (existing.contains(instance) && !has_expired)) {
       failures_.emplace(instance, failure);
       schedule_.expedite(probe_group(instance), instance);
     } else {
@@ -71,12 +70,17 @@ bool Ejections::record(const Endpoint& instance, ProbeResult result, TimePoint n
     penalties_.erase(instance);
     return failures_.erase(instance) > 0;
   }
-  if (!failures_.contains(instance)) {
-    Penalty& penalty = penalties_[instance];
+  return eject(instance,
+               result == ProbeResult::refused ? ConnectFailure::refused : ConnectFailure::timeout,
+               now);
+}
+
+/// Returns true if failures() has changed.
+bool Ejections::eject(const Endpoint& instance, ConnectFailure failure, TimePoint now) {
+  Penalty& penalty = penalties_[instance];
+  if (!failures_.contains(instance))
     penalty = {now, std::clamp(2 * penalty.duration, kMinDuration, kMaxDuration)};
-  }
-  const ConnectFailure failure =
-      result == ProbeResult::refused ? ConnectFailure::refused : ConnectFailure::timeout;
+  penalty.failure = failure;
   return std::exchange(failures_[instance], failure) != failure;
 }
 

@@ -6,6 +6,7 @@
 
 #include "base/probe_schedule.hpp"
 #include "edge/core/apps.hpp"
+#include "edge/core/traffic_counters.hpp"
 
 namespace muster::edge {
 
@@ -20,9 +21,9 @@ class Ejections {
   static constexpr Duration kMinDuration{20'000};
   static constexpr Duration kMaxDuration{300'000};
 
-  /// Takes the instances for which HAProxy has counted new failures, and ends the ejections that
-  /// are over. `apps` must have the current failures().
-  void review(const std::set<Endpoint>& suspects, const Apps& apps, TimePoint now);
+  /// Schedules probes of the suspects, and ends the ejections that are over. `apps` must have the
+  /// current failures().
+  void review(const RecentTraffic& traffic, const Apps& apps, TimePoint now);
   /// Returns the probes to start now. Pass each result to record().
   std::vector<Endpoint> take_due(TimePoint now);
   /// Returns true if failures() has changed.
@@ -33,7 +34,10 @@ class Ejections {
   struct Penalty {
     TimePoint last_failure{};
     Duration duration{};
+    ConnectFailure failure = ConnectFailure::none;
   };
+
+  bool eject(const Endpoint& instance, ConnectFailure failure, TimePoint now);
 
   ProbeSchedule schedule_;
   ConnectFailures failures_;

@@ -38,6 +38,7 @@ void TrafficCounters::add_backends(std::uint64_t pid, const std::vector<StatsRow
     for (const auto& [code, count] : now.responses) {
       total.responses[code] += growth(last.responses[code], count);
     }
+    if (growth(last.bytes_out, now.bytes_out) > 0) responding_ports_.insert(owner->second);
     total.open = now.sessions;
     total.response_milliseconds = now.response_milliseconds;
     if (growth(failures_of(last), failures_of(now)) > 0) failing_backends_.insert(now.backend);

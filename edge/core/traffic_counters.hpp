@@ -25,6 +25,12 @@ struct TrafficTotals {
   std::uint64_t response_milliseconds = 0;         // the mean of the last 1,024
 };
 
+/// What HAProxy has counted between two checks.
+struct RecentTraffic {
+  std::set<Endpoint> suspects = {};   // instances with failed connections
+  std::set<AppPort> responding = {};  // ports that have sent data to clients
+};
+
 /// Converts successive readings of HAProxy's counters to totals by app port, and to new failures.
 /// The readings must arrive in the order in which HAProxy has produced them.
 class TrafficCounters {
@@ -37,6 +43,7 @@ class TrafficCounters {
 
   /// Returns the apps' backends with failed connections since the last call.
   std::set<std::string> take_failing_backends() { return std::exchange(failing_backends_, {}); }
+  std::set<AppPort> take_responding_ports() { return std::exchange(responding_ports_, {}); }
   /// Returns those of the servers that have failed connections since their last reading.
   std::set<Endpoint> add_servers(const std::vector<StatsRow>& servers);
 
@@ -53,6 +60,7 @@ class TrafficCounters {
   Readings previous_;  // during a reload, both processes respond
   std::map<AppPort, TrafficTotals> totals_;
   std::set<std::string> failing_backends_;
+  std::set<AppPort> responding_ports_;
 };
 
 }  // namespace muster::edge

@@ -173,8 +173,8 @@ asio::awaitable<void> Edge::Controller::run() {
 asio::awaitable<void> Edge::Controller::apply_deltas() {
   if (policy_check_) apps_.set_policy_check(*std::exchange(policy_check_, std::nullopt));
   apps_.set_connect_failures(ejections_.failures());
-  if (suspects_) {
-    ejections_.review(*std::exchange(suspects_, std::nullopt), apps_, Clock::now());
+  if (traffic_) {
+    ejections_.review(*std::exchange(traffic_, std::nullopt), apps_, Clock::now());
     apps_.set_connect_failures(ejections_.failures());
   }
   for (std::size_t tasks = 0; !deltas_.empty();) {
@@ -206,12 +206,12 @@ void Edge::Controller::check_reachability() {
   }
   if (!status_.responsive || Clock::now() < next_reachability_check_) return;
   next_reachability_check_ = TimePoint::max();
-  stats_collector_->find_suspects([this](std::set<Endpoint> suspects) {
-    asio::post(control_, [this, suspects = std::move(suspects)]() mutable {
+  stats_collector_->take_recent_traffic([this](RecentTraffic traffic) {
+    asio::post(control_, [this, traffic = std::move(traffic)]() mutable {
       const Duration interval = kReachabilityIntervalPerPort * std::ssize(apps_.ports());
       next_reachability_check_ = Clock::now() + std::max(kReachabilityInterval, interval);
-      if (!suspects.empty()) timer_.cancel();
-      suspects_ = std::move(suspects);
+      if (!traffic.suspects.empty()) timer_.cancel();
+      traffic_ = std::move(traffic);
     });
   });
 }

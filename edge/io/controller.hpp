@@ -99,9 +99,10 @@ class Edge::Controller {
   Apps apps_;
   TimePoint next_review_{};
   Ejections ejections_;
-  std::shared_ptr<BackendProber> prober_ =
-      std::make_shared<BackendProber>(control_, Ejections::kProbeTimeout);
-  std::optional<std::set<Endpoint>> suspects_;  // not yet applied
+  std::shared_ptr<BackendProber> prober_ = std::make_shared<BackendProber>(
+      control_,
+      BackendProber::Options{.timeout = Ejections::kProbeTimeout, .requires_route = true});
+  std::optional<RecentTraffic> traffic_;  // not yet applied
   TimePoint next_reachability_check_{};
   Proxy proxy_;
   bool proxy_frozen_ = false;  // run() is suspended in a computation that depends on proxy_

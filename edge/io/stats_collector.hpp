@@ -32,9 +32,9 @@ class StatsCollector final : public prometheus::Collectable {
   std::vector<StatsRow> read_servers(std::vector<std::string> backends) const;
   /// Returns the whole response to `show stat`, or nothing if HAProxy does not respond.
   std::optional<std::string> read_csv() const;
-  /// Finds the instances with new failed connections, and calls `done` on the collector's thread.
+  /// Reads the traffic since the last call, and calls `done` on the collector's thread.
   /// Does not wait.
-  void find_suspects(std::function<void(std::set<Endpoint>)> done);
+  void take_recent_traffic(std::function<void(RecentTraffic)> done);
   /// Waits for the pending work, and ends the thread.
   void join();
 

@@ -62,6 +62,15 @@ def test_an_instance_returns_although_only_haproxy_can_reach_it(node):
         run("nft", "delete table ip probes", check=True)
 
 
+def test_an_instance_without_a_route_is_ejected(node):
+    task = app_task("web", 9)
+    for change in ("rule add pref 2 lookup local", "rule del pref 0", "rule add pref 1 to 10.77.0.10 unreachable"):
+        run("ip", *change.split(), check=True)
+    node.add_task(task)
+    wait_until(lambda: request("web.test") and any(one["reason"] == "connection_timeout" for one in app_state(node, "/web")["instances"]))
+    node.kill_task(task)
+
+
 def test_a_new_app_does_not_inherit_the_counters_of_its_backend(node):
     old = app_task("old", 7)
     node.add_task(old)

@@ -26,7 +26,7 @@ struct EjectionRig {
   int seconds_ejected(ProbeResult probes, int limit = 1'000) {
     std::set<Endpoint> suspects{at(1, 31000)};
     for (int seconds = 0; seconds < limit; ++seconds, now += std::chrono::seconds{1}) {
-      ejections.review(std::exchange(suspects, {}), apps, now);
+      ejections.review({std::exchange(suspects, {}), responding}, apps, now);
       for (const Endpoint& instance : ejections.take_due(now))
         ejections.record(instance, probes, now);
       apps.set_connect_failures(ejections.failures());
@@ -37,6 +37,7 @@ struct EjectionRig {
 
   Apps apps{{{"external"}}};
   Ejections ejections;
+  std::set<AppPort> responding;
   TimePoint now{};
 };
 
@@ -52,12 +53,14 @@ TEST_CASE("edge ejections: each one ends, and lasts longer if the instance fails
   }
 }
 
-TEST_CASE("edge ejections: a route does not return to an instance that still fails its probes") {
+TEST_CASE("edge ejections: an app's last instance returns early only if it serves clients") {
   EjectionRig rig{"/web-standby"};
   CHECK(rig.seconds_ejected(ProbeResult::refused) == 1'000);
   CHECK(rig.apps.routes().find("a.org", "/")->to.app == "/web-standby");
   CHECK(rig.seconds_ejected(ProbeResult::accepted) == 0);
   CHECK(rig.seconds_ejected(ProbeResult::timed_out) == 600);
+  rig.responding = {{"/web", 0}};  // as a last resort
+  CHECK(rig.seconds_ejected(ProbeResult::refused) == 20);
 }
 
 TEST_CASE("edge counters: a request counts once while two processes respond") {
