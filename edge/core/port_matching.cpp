@@ -61,7 +61,7 @@ class PortMatcher {
     });
     match_if([this](const PortRules& a, const PortRules& b) {
       return a.index == b.index && a.hosts.empty() && own_.stable_indexes.contains(b.index) &&
-             !has_moved_rules(b);
+             is_edit(a, b);
     });
     return std::move(matches_);
   }
@@ -99,14 +99,21 @@ class PortMatcher {
            (is_at_least_as_strict(wanted, own) && (wanted.hosts.empty() || !has_other_name));
   }
 
-  /// Returns true if another port has gained the access rules of `own`, which indicates a swap.
-  bool has_moved_rules(const PortRules& own) const {
-    const AccessRules rules = access_rules_of(own);
-    return std::ranges::any_of(wanted_.exposed, [&](const PortRules& port) {
-      if (access_rules_of(port) != rules) return false;
-      const auto before = std::ranges::find(own_.exposed, port.index, &PortRules::index);
-      return before == own_.exposed.end() || access_rules_of(*before) != rules;
-    });
+  /// Returns true if the allowlists are related, and the access rules have not moved from or to
+  /// another port, which would indicate a swap.
+  bool is_edit(const PortRules& wanted, const PortRules& own) const {
+    const AccessRules now = access_rules_of(wanted);
+    const AccessRules before = access_rules_of(own);
+    const auto is_swapped = [&](const PortRules& other) {
+      const auto old = std::ranges::find(own_.exposed, other.index, &PortRules::index);
+      const AccessRules other_before =
+          old == own_.exposed.end() ? AccessRules{} : access_rules_of(*old);
+      const AccessRules other_now = access_rules_of(other);
+      return other_now != other_before && (other_now == before || other_before == now);
+    };
+    return (before.allowed.empty() || overlap(before.allowed, now.allowed) ||
+            is_at_least_as_strict(own, wanted)) &&
+           std::ranges::none_of(wanted_.exposed, is_swapped);
   }
 
   const VersionPorts& wanted_;

@@ -108,8 +108,8 @@ AppRules TaskVersions::update(const std::string& app, const Task& source, const 
         versions.try_emplace({task->edge_labels, names_of(indexed_ports(task->ports))});
     if (is_new) {
       const std::vector<std::string>& names = version->first.second;
-      const std::vector<Port>& old_ports =
-          known_ports.try_emplace(task->edge_labels, service_ports_[names.size()]).first->second;
+      std::vector<Port>& old_ports = known_ports[task->edge_labels];
+      if (old_ports.empty()) old_ports = service_ports_[names.size()];  // as after a restart
       ports_by_labels_.try_emplace(task->edge_labels, old_ports);
       version->second = match_ports(
           {rules.ports, port_names_},

@@ -96,6 +96,7 @@ TEST_CASE("edge port versions: a route reaches the corresponding port of an old 
       {allowing(office, wider), allowing(wider, wider), 0, 0, 0},
       {allowing(office), allowing("", office), 0, -1, -1},
       {allowing(office, wider), allowing(wider, office), 0, -1, -1},
+      {allowing(office, "10.9.0.0/16"), allowing("10.9.0.0/16", wider), 0, -1, -1},
   };
   for (const Row& row : rows) {
     INFO("row ", &row - rows.data());
