@@ -31,7 +31,7 @@ std::pair<std::string, std::string> host_and_path(const std::string& key) {
   return {host, std::string{path}};
 }
 
-/// Returns the value that now applies to the requests of a removed key, or an empty string.
+/// Returns the value that applies to the requests of a missing key, or an empty string.
 std::string fallback_for(const MapsByFile& maps, const std::string& host, const std::string& path) {
   const Map& zones = map_named(maps, kZonesMap);
   const Map& paths = map_named(maps, kPathsMap);
@@ -52,7 +52,13 @@ void add_route_moves(const MapsByFile& before, const MapsByFile& after, RouteMov
     if (!from.empty() && !to.empty() && from != to) moves[{from, to}].insert(std::move(route));
   };
   const Map& paths = map_named(after, kPathsMap);
-  for (const auto& [key, value] : map_named(before, kPathsMap)) {
+  const Map& old_paths = map_named(before, kPathsMap);
+  for (const auto& [key, value] : paths) {
+    if (old_paths.empty() || old_paths.contains(key)) continue;
+    const auto [host, path] = host_and_path(key);
+    add(host + path, fallback_for(before, host, path), value);
+  }
+  for (const auto& [key, value] : old_paths) {
     const auto now = paths.find(key);
     if (now != paths.end() && now->second == value) continue;
     const auto [host, path] = host_and_path(key);

@@ -56,6 +56,9 @@ def test_a_takeover_is_reported_before_during_and_after():
         wait_until(lambda: request("shop.test") == (200, "4"), "the route returns")
         assert len(moves()) == 3 and "/staging to /prod" in moves()[0]
 
+        node.add_task(app_task("cart", 5, VHOST="shop.test", PATH="/cart"))
+        wait_until(lambda: line_mentions(moves()[0], "/prod to /cart", "shop.test/cart"), "a more specific route counts too")
+
 
 class LargeHeader(Instance):
     def end_headers(self):
