@@ -166,7 +166,10 @@ void read_additions(const EdgeOptions& options, FileVersions& versions) {
       for (const std::string& path : referenced_files(text)) {
         Reference& reference = previous[path];
         const std::string stamp = version_stamp(path);
-        if (stamp != reference.stamp) reference = {stamp, content_digest(path)};
+        // Rewriting a crt-list is how a job announces renewed certificates, which are not watched.
+        const bool is_crt_list = text.find("crt-list " + path) != std::string::npos;
+        if (stamp != reference.stamp)
+          reference = {stamp, is_crt_list ? stamp : content_digest(path)};
         reference.is_readable = options.permissions.can_read(path);
         versions.references[path] = reference;
       }
