@@ -5,6 +5,7 @@
 #include <functional>
 #include <utility>
 
+#include <boost/asio/post.hpp>
 #include <boost/json/serialize.hpp>
 
 #include "api/status.hpp"
@@ -28,7 +29,9 @@ namespace {
 
 constexpr std::chrono::seconds kSampleInterval{5};
 constexpr Duration kTickInterval{1'000};
-constexpr std::size_t kSliceItems = 50;      // the control thread handles these without a pause
+constexpr std::size_t kSliceItems = 50;  // the control thread handles these without a pause
+/// A longer list is built in slices, and its request counts toward the limit of waiting clients.
+constexpr std::size_t kMaxAppsWithoutPause = 1'000;
 constexpr std::size_t kMaxFailingApps = 20;  // in /v1/status, and in the requests to Marathon
 /// The kinds of problem that can make this node's connections to a working app fail.
 constexpr std::array<std::string_view, 5> kNodeFaults{"address", "kernel", "cut_off", "gossip",
@@ -80,6 +83,10 @@ void AppMonitor::start(TaskGroup& tasks) {
       kTickInterval, [this] { return tick(); }, FirstRun::immediately));
 }
 
+asio::awaitable<void> AppMonitor::pause() const {
+  return yield_to_others(modules_.runtime.control());
+}
+
 // ---- Facts ----
 
 void AppMonitor::record(const ClusterDelta& delta) {
@@ -126,15 +133,19 @@ asio::awaitable<std::vector<NodeCall>> AppMonitor::add_refusals() {
       calls.push_back({kind, is_app ? name_of(caller) : caller, label, name_of(id), 0, 0,
                        sample_rate(flow.count)});
     }
-    if (++handled % kSliceItems == 0) co_await yield_to_others(modules_.runtime.control());
+    if (++handled % kSliceItems == 0) co_await pause();
   }
   co_return calls;
 }
 
-void AppMonitor::add_backend_outages() {
+asio::awaitable<void> AppMonitor::add_backend_outages() {
   const lb::Balancer* const balancer = modules_.lb.running_balancer();
-  if (balancer == nullptr || backend_outages_.empty() || !node_faults_.empty()) return;
-  for (const auto& [label, failures] : balancer->failing_vips()) {
+  if (balancer == nullptr || backend_outages_.empty() || !node_faults_.empty()) co_return;
+  co_await pause();
+  const auto failing = balancer->failing_vips();
+  std::size_t handled = 0;
+  for (const auto& [label, failures] : failing) {
+    if (handled++ % kSliceItems == 0) co_await pause();
     if (!backend_outages_.contains(label.substr(0, label.rfind('/')))) continue;
     const char* const detail = failures.refusing > 0 ? "refused" : "timeout";
     const Reason reason =
@@ -181,10 +192,12 @@ asio::awaitable<void> AppMonitor::sample() {
   };
   auto reading = on_worker_abandonable<RouteTotals>(modules_.runtime.conntrack, read);
   RouteTotals totals = co_await std::move(reading);
-  calls_ = co_await add_refusals();
-  add_backend_outages();
+  std::vector<NodeCall> refusals = co_await add_refusals();
+  const TimePoint sampled_at = Clock::now();  // the pauses must not expire this sample
+  co_await add_backend_outages();
+  calls_ = std::move(refusals);
   add_ingress_traffic(std::move(totals));
-  local_.expire(Clock::now());
+  local_.expire(sampled_at);
   route_facts_ = local_facts();
   erase_resolved_routes();
   modules_.edge.set_route_errors(route_facts_);
@@ -239,12 +252,12 @@ asio::awaitable<void> AppMonitor::tick() {
     co_await sample();
   }
   if (!needs_update && launching_.empty()) co_return;
-  co_await yield_to_others(modules_.runtime.control());
+  co_await pause();
   if (needs_update) sample_conditions();
   sample_scheduler();
   sharing_.publish(export_facts(false));
-  co_await yield_to_others(modules_.runtime.control());
-  if (needs_update && modules_.state.delivered_complete()) update_records();
+  co_await pause();
+  if (needs_update && modules_.state.delivered_complete()) co_await update_records();
 }
 
 /// Returns this node's shared facts, and optionally the others after them.
@@ -256,18 +269,21 @@ std::vector<api::AppFact> AppMonitor::export_facts(bool with_unshared) const {
   return convert_all(facts, [now = Clock::now()](const auto& fact) { return to_api(fact, now); });
 }
 
-void AppMonitor::update_records() {
+asio::awaitable<void> AppMonitor::update_records() {
+  const auto instance_counts = modules_.scheduler.instance_counts();
+  co_await pause();
   const TimePoint now = Clock::now();
-  const Facts facts = known_facts();
+  Facts facts = known_facts();
   for (const AppFact& fact : facts) {
     if (fact.kind == FactKind::task_failures) tracker_.add(fact.app, now);
     if (fact.kind == FactKind::not_queued) tracker_.defer_launch(fact.app, now);
   }
-  tracker_.set_configured(modules_.scheduler.instance_counts(), now);
+  tracker_.set_configured(instance_counts, now);
   tracker_.expire(now);
   const bool is_settled = facts.empty() && tracker_.unsettled().empty() && backend_outages_.empty();
-  if (std::exchange(has_settled_records_, is_settled) && is_settled) return;
-  const Records records = assess(facts, AppMetrics::kMaxApps);
+  if (std::exchange(has_settled_records_, is_settled) && is_settled) co_return;
+  auto assessing = assess_in_slices(std::move(facts), AppMetrics::kMaxApps);
+  const Records records = co_await std::move(assessing);
   launching_.clear();
   for (const auto& [id, health] : records) {
     const bool lacks_tasks = health.usable < health.wanted || health.task_failures > 0;
@@ -276,7 +292,9 @@ void AppMonitor::update_records() {
     const bool needs_cause = may_wait || (health.since_seconds && lacks_tasks);
     if (needs_cause && launching_.size() < kMaxFailingApps) launching_.insert(id);
   }
+  co_await pause();
   find_empty_vips(records, now);
+  co_await pause();
   failed_routes_ = find_failed_routes(records, address_);
   metrics_->update(records, address_, vip_outages_, std::time(nullptr));
 }
@@ -300,21 +318,40 @@ HealthContext AppMonitor::context() const {
   return out;
 }
 
-AppMonitor::Records AppMonitor::assess(const Facts& facts, std::size_t extra) const {
+std::map<std::string, AppMonitor::Facts> AppMonitor::select_apps(Facts facts,
+                                                                 std::size_t extra) const {
   std::map<std::string, Facts> apps;
-  for (const std::string& id : tracker_.unsettled()) apps.try_emplace(id);
-  for (const AppFact& fact : facts) apps[fact.app].push_back(fact);
   for (const auto& entry : tracker_.apps()) {
     if (extra-- == 0) break;
-    apps.try_emplace(entry.first);
+    apps.try_emplace(apps.end(), entry.first);
   }
+  for (const std::string& id : tracker_.unsettled()) apps.try_emplace(id);
+  for (AppFact& fact : facts) apps[fact.app].push_back(std::move(fact));
+  return apps;
+}
+
+AppMonitor::Records AppMonitor::assess(const Facts& facts, std::size_t extra) const {
   const HealthContext shared = context();
   Records records;
-  for (const auto& [id, own] : apps) {
+  for (const auto& [id, own] : select_apps(facts, extra)) {
     const auto app = tracker_.apps().find(id);
     if (app != tracker_.apps().end()) records.emplace(id, assess_app(app->second, own, shared));
   }
   return records;
+}
+
+asio::awaitable<AppMonitor::Records> AppMonitor::assess_in_slices(Facts facts,
+                                                                  std::size_t extra) const {
+  co_await pause();
+  const auto apps = select_apps(std::move(facts), extra);
+  const HealthContext shared = context();
+  Records records;
+  for (const auto& [id, own] : apps) {
+    if (records.size() % kSliceItems == 0) co_await pause();
+    const auto app = tracker_.apps().find(id);
+    if (app != tracker_.apps().end()) records.emplace(id, assess_app(app->second, own, shared));
+  }
+  co_return records;
 }
 
 api::AppHealth AppMonitor::health_of(const std::string& id, Facts facts) const {
@@ -324,31 +361,39 @@ api::AppHealth AppMonitor::health_of(const std::string& id, Facts facts) const {
   return assess_app(app->second, facts, context());
 }
 
+void AppMonitor::add_rows(const std::string& id, const api::AppHealth& health,
+                          api::Apps& rows) const {
+  const auto app = tracker_.apps().find(id);
+  if (app == tracker_.apps().end()) return;
+  for (const auto& [name, tasks] : app->second.tasks_by_name) {
+    rows.push_back({id, name, static_cast<std::uint64_t>(tasks), health});
+  }
+  const bool matters = health.since_seconds || health.wanted > 0 || !health.callers.empty();
+  if (app->second.tasks_by_name.empty() && matters) rows.push_back({id, name_of(id), 0, health});
+}
+
 api::Apps AppMonitor::list(const Facts& facts) const {
   api::Apps apps;
-  for (const auto& [id, health] : assess(facts, tracker_.apps().size())) {
-    const TrackedApp& app = tracker_.apps().at(id);
-    for (const auto& [name, tasks] : app.tasks_by_name) {
-      apps.push_back({id, name, static_cast<std::uint64_t>(tasks), health});
-    }
-    const bool matters = health.since_seconds || health.wanted > 0 || !health.callers.empty();
-    if (app.tasks_by_name.empty() && matters) apps.push_back({id, name_of(id), 0, health});
-  }
+  for (const auto& [id, health] : assess(facts, tracker_.apps().size())) add_rows(id, health, apps);
   return apps;
 }
 
 void AppMonitor::find_empty_vips(const Records& records, TimePoint now) {
+  const auto is_served = [&](const VipLabel& vip) {  // several apps may share a VIP
+    return std::ranges::any_of(tracker_.apps_of(vip_label(vip)), [&](const std::string& id) {
+      const TrackedApp& app = tracker_.apps().at(id);
+      return app.is_up && app.vips.contains(vip) &&
+             !(records.contains(id) && has_vip_outage(app, records.at(id)));
+    });
+  };
   vip_outages_.clear();
   for (const auto& [id, health] : records) {
     const TrackedApp& app = tracker_.apps().at(id);
     if (!has_vip_outage(app, health)) continue;
     const TimePoint start = now - std::chrono::seconds{*health.since_seconds};
-    for (const auto& entry : app.vips) vip_outages_.emplace(to_string(entry.first), start);
-  }
-  for (const auto& [id, app] : tracker_.apps()) {  // several apps may share a VIP
-    if (vip_outages_.empty()) break;
-    if (!app.is_up || (records.contains(id) && has_vip_outage(app, records.at(id)))) continue;
-    for (const auto& entry : app.vips) vip_outages_.erase(to_string(entry.first));
+    for (const auto& entry : app.vips) {
+      if (!is_served(entry.first)) vip_outages_.emplace(to_string(entry.first), start);
+    }
   }
   for (const auto& outage : backend_outages_) {
     if (now - outage.second >= kVipOutageDelay) vip_outages_.insert(outage);
@@ -388,23 +433,36 @@ void AppMonitor::add_status(api::Status& status, TimePoint /*now*/) const {
 void AppMonitor::add_routes(Router& router) {
   modules_.gossip.queries().add(
       kFactsTopic, [this](const std::string& argument, const ClusterQueries::Respond& respond) {
-        const api::AppPart part{.facts = export_facts(argument == "all")};
-        respond(json::serialize(api::to_json(part)));
+        api::AppPart part{.facts = export_facts(argument == "all")};
+        asio::post(modules_.runtime.workers, [part = std::move(part), respond] {
+          respond(json::serialize(api::to_json(part)));
+        });
       });
   router.get("/v1/apps", {.needs_state = true}, [this](const Request& request) {
-    if (request.text("nodes") == "all") {
-      return metrics::work_after([this] { return list_with_all_nodes(); });
+    const bool asks_all_nodes = request.text("nodes") == "all";
+    if (asks_all_nodes || tracker_.apps().size() > kMaxAppsWithoutPause) {
+      return metrics::work_after([this, asks_all_nodes] { return list_reply(asks_all_nodes); });
     }
     return cacheable({[apps = list(known_facts())] { return list_response(apps); }, Cost::listing});
   });
 }
 
-asio::awaitable<Reply> AppMonitor::list_with_all_nodes() {
-  auto querying = sharing_.query_all();
-  const std::vector<api::AppFact> remote = co_await std::move(querying);
+asio::awaitable<Reply> AppMonitor::list_reply(bool asks_all_nodes) {
+  std::vector<api::AppFact> remote = sharing_.remote();
+  if (asks_all_nodes) remote = co_await sharing_.query_all();
   Facts facts = local_facts();
   append_facts(remote, Clock::now(), facts);
-  auto build = [apps = list(facts)] { return json_response(apps); };
+  auto assessing = assess_in_slices(std::move(facts), tracker_.apps().size());
+  Records records = co_await std::move(assessing);
+  api::Apps apps;
+  apps.reserve(records.size());
+  for (auto record = records.begin(); record != records.end(); record = records.erase(record)) {
+    if (records.size() % kSliceItems == 0) co_await pause();
+    add_rows(record->first, record->second, apps);
+  }
+  auto build = [apps = std::move(apps), asks_all_nodes] {
+    return asks_all_nodes ? json_response(apps) : list_response(apps);
+  };
   co_return cacheable({std::move(build), Cost::listing});
 }
 

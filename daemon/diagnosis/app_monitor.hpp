@@ -77,16 +77,21 @@ class AppMonitor final : public Module {
   std::vector<api::AppFact> export_facts(bool with_unshared) const;
   /// Returns the refusals as rows of the service map.
   asio::awaitable<std::vector<NodeCall>> add_refusals();
-  void add_backend_outages();
+  asio::awaitable<void> add_backend_outages();
   void add_ingress_traffic(RouteTotals totals);
   std::string name_of(const std::string& id) const;
   void erase_resolved_routes();
   HealthContext context() const;
-  void update_records();
-  /// Assesses the unsettled apps, those with facts, and the first `extra` of all apps.
+  asio::awaitable<void> update_records();
+  /// Returns the facts of the unsettled apps, those with facts, and the first `extra` of all apps.
+  std::map<std::string, Facts> select_apps(Facts facts, std::size_t extra) const;
   Records assess(const Facts& facts, std::size_t extra = 0) const;
+  /// Like assess(), but lets other work run. Only update_records() removes apps in the meantime.
+  asio::awaitable<Records> assess_in_slices(Facts facts, std::size_t extra) const;
+  asio::awaitable<void> pause() const;
+  void add_rows(const std::string& id, const api::AppHealth& health, api::Apps& rows) const;
   void find_empty_vips(const Records& records, TimePoint now);
-  asio::awaitable<Reply> list_with_all_nodes();
+  asio::awaitable<Reply> list_reply(bool asks_all_nodes);
 
   Dependencies modules_;
   AppTracker tracker_;
