@@ -29,16 +29,21 @@ def control_thread_seconds(node: Node) -> float:
 
 
 @contextlib.contextmanager
-def low_priority_daemon(node: Node) -> Iterator[None]:
-    """Lets this thread preempt the control thread on one CPU, so that work after a response does not count as a pause."""
-    cpus = os.sched_getaffinity(0)
-    for thread in (0, node.daemon.process.pid):
-        os.sched_setaffinity(thread, {min(cpus)})
-    os.setpriority(os.PRIO_PROCESS, node.daemon.process.pid, os.getpriority(os.PRIO_PROCESS, 0) + 5)
+def prioritized(node: Node) -> Iterator[None]:
+    """Keeps other programs from starving the control thread, whose work would then pile up.
+
+    This thread in turn preempts the control thread on one CPU, so that work after a response does not count as a pause.
+    """
+    cpus, own_priority = os.sched_getaffinity(0), os.getpriority(os.PRIO_PROCESS, 0)
     try:
+        for thread, priority in ((0, -15), (node.daemon.process.pid, -10)):
+            os.sched_setaffinity(thread, {min(cpus)})
+            with contextlib.suppress(PermissionError):  # containers often lack CAP_SYS_NICE
+                os.setpriority(os.PRIO_PROCESS, thread, priority)
         yield
     finally:
         os.sched_setaffinity(0, cpus)
+        os.setpriority(os.PRIO_PROCESS, 0, own_priority)
 
 
 def pauses(node: Node, addresses: list[str], seconds: float) -> Iterator[float]:
@@ -67,7 +72,7 @@ def measure(bench: Any, row: Any, name: str) -> Any:
                 node.master.publish(update_event(app_task(app, apps), "TASK_FAILED"))
             node.wait_for_backends(apps - len(failing))
         time.sleep(bench.size(10, 0))  # the daemon saves and verifies its new state
-        with low_priority_daemon(node):
+        with prioritized(node):
             longest = sorted(pauses(node, addresses, bench.size(OUTAGE_SECONDS, 1)), reverse=True)[:20]
         noticed = sum(bool(app["health"]["facts"]) for app in json.loads(node.daemon.get("/v1/apps", 600)))
     bench.note(f"{name}: {noticed} apps have failures; the longest pauses in ms: {' '.join(f'{pause * 1000:.0f}' for pause in longest)}")
