@@ -2,6 +2,7 @@
 
 #include <doctest/doctest.h>
 
+#include "api/app.hpp"
 #include "daemon/lb/refusal_counter.hpp"
 #include "gossip/core/peer_filter.hpp"
 
@@ -21,6 +22,10 @@ api::AppFact crashes(std::uint64_t count, std::int64_t since, std::int64_t last)
           .failed = count,
           .since_seconds = since,
           .last_seconds = last};
+}
+
+boost::json::value fact_json(const api::AppFact& fact) {
+  return api::to_json(api::AppPart{.facts = {fact}});
 }
 
 struct TwoNodes {
@@ -49,7 +54,7 @@ TEST_CASE_FIXTURE(TwoNodes, "fact records: only a changed fact is written, and r
   CHECK(share({crashes(3, 10, 0)}) == 1);
   now += 60s;
   CHECK(share({crashes(3, 71, 60)}) == 0);
-  CHECK(api::to_json(listed(reader).at(0)) == api::to_json(crashes(3, 70, 60)));
+  CHECK(fact_json(listed(reader).at(0)) == fact_json(crashes(3, 70, 60)));
   CHECK(share({crashes(4, 70, 0)}) == 1);
   CHECK(share({crashes(4, 5, 0)}) == 1);
   CHECK(share({}) == 1);
@@ -60,7 +65,7 @@ TEST_CASE_FIXTURE(TwoNodes, "fact records: every field arrives") {
   const api::AppFact fact{"/web", "later_kind", "node", "caller", "target", "detail", 1, 2, 4,
                           3,      "reason",     true};
   share({fact});
-  CHECK(api::to_json(listed(reader).at(0)) == api::to_json(fact));
+  CHECK(fact_json(listed(reader).at(0)) == fact_json(fact));
 }
 
 TEST_CASE_FIXTURE(TwoNodes, "fact records: a late or repeated record keeps its age") {
