@@ -6,11 +6,13 @@ import dataclasses
 import functools
 import json
 import re
+import time
 import urllib.parse
 
 import pytest
 
 from testkit import LIMIT, SOURCE, program, require_ipv6, require_programs, run, wait_until
+from testkit.certificates import valid_from
 from testkit.cluster import NODE_CONFIG, WEB_APP, WEB_URL, Cluster
 from testkit.haproxy import FILES, SOCKETS, haproxy
 
@@ -20,7 +22,7 @@ yaml = pytest.importorskip("yaml", reason="not installed: python3-yaml")
 DOCUMENT = yaml.safe_load((SOURCE / "docs/openapi.yaml").read_text())
 API, EDGE = "http://localhost:61421", "http://10.66.0.1"
 HEALTH_PORT, MESOS_DNS_PORT = f"{EDGE}:9090", f"{EDGE}:8123"
-HOST = "www.example.org"
+HOST, EXPIRED_HOST = "www.example.org", "old.example.org"
 CERTIFICATES = "/run/muster-dev/certs"
 VERDICTS = "/v1/policy/verdicts?to=9.0.1.2:80"
 JSON = ("-H", "Accept: application/json")
@@ -194,7 +196,7 @@ class Api:
         return response
 
     def start_haproxy(self):
-        """Starts HAProxy on node 1 with a valid, an invalid and an unused certificate file, unless it is running."""
+        """Starts HAProxy on node 1 with a valid, an invalid, an expired and an unused certificate file, unless it is running."""
         if self.haproxy:
             return
         self.haproxy = contextlib.ExitStack()
@@ -202,12 +204,13 @@ class Api:
         directory = self.cluster.directory / "certificates"
         directory.mkdir(exist_ok=True)
         (directory / "invalid.pem").write_text("not a certificate\n")
+        (directory / "expired.pem").write_text(valid_from(EXPIRED_HOST, time.time() - 100 * 86400).pem)
         (directory / "valid.pem.bak").touch()
         (directory / "valid.pem").write_text(run(
             "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", 90,
             "-subj", f"/CN={HOST}", "-addext", f"subjectAltName=DNS:{HOST}", "-keyout", "-", check=True).stdout)
         self.cluster.run(1, program("muster-edge-certs"), directory, CERTIFICATES, f"{SOCKETS}/master.sock")
-        wait_until(lambda: all(self.cluster.get(1, "/v1/edge")["certificates"].values()), "the daemon lists all three files")
+        wait_until(lambda: all(self.cluster.get(1, "/v1/edge")["certificates"].values()), "the daemon lists all files")
         wait_until(lambda: self.fetch("/", "-H", f"Host: {HOST}", node=2, server=EDGE).status == 200, "the ingress routes a request")
 
     def stop_haproxy(self):
@@ -244,7 +247,8 @@ def api(module_directory):
     labels = {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": HOST}
     web = {**WEB_APP, "labels": labels, "portDefinitions": [{"port": 10001, "labels": {"VIP_0": "/web:80"}}]}
     # This app has a Marathon health check, an unknown label, and the same virtual host as /web.
-    redirect = {"HAPROXY_0_PATH": "/old", "HAPROXY_0_BACKEND_WEIGHT": "-1", "HAPROXY_0_REDIRECT_TO_HTTPS": "true"}
+    redirect = {"HAPROXY_0_VHOST": f"{HOST},{EXPIRED_HOST}",
+                "HAPROXY_0_PATH": "/old", "HAPROXY_0_BACKEND_WEIGHT": "-1", "HAPROXY_0_REDIRECT_TO_HTTPS": "true"}
     shadowed = {"id": "/www", "cmd": "exec muster-dev serve --http $PORT0", "labels": {**labels, **redirect, "HAPROXY_0_UNKNOWN": "true"},
                 "portDefinitions": [{"port": 10002}],
                 "healthChecks": [{"protocol": "HTTP", "path": "/health", "gracePeriodSeconds": 60, "intervalSeconds": 1, "timeoutSeconds": 20}]}
