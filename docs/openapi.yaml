@@ -1528,6 +1528,11 @@ components:
           description: ID of the VIP; present only in `open` of an incremental response.
           type: integer
 
+    BalancingState:
+      description: The state of a backend in the load balancer.
+      type: string
+      enum: [in, ejected, pending, standby, draining]
+
     Backend:
       description: A backend of a VIP.
       type: object
@@ -1562,8 +1567,7 @@ components:
           type: boolean
         state:
           description: Only a backend in the state `in` receives new connections.
-          type: string
-          enum: [in, ejected, pending, standby, draining]
+          $ref: "#/components/schemas/BalancingState"
         last_resort:
           description: True if the backend receives connections although it fails, because the other backends fail too.
           type: boolean
@@ -2065,14 +2069,17 @@ components:
           type: array
           items: {$ref: "#/components/schemas/AppRoute"}
         policy:
-          $ref: "#/components/schemas/Policy/properties/apps"
           description: The app's network policy.
+          type: array
+          items: {$ref: "#/components/schemas/ProtectedApp"}
         denied:
-          $ref: "#/components/schemas/Policy/properties/denied"
           description: Recent denials from and to the app, with app IDs.
+          type: array
+          items: {$ref: "#/components/schemas/PolicyDenial"}
         unheard:
-          $ref: "#/components/schemas/Policy/properties/unheard"
           description: Nodes that did not contribute.
+          type: array
+          items: {$ref: "#/components/schemas/MissingNode"}
 
     Records:
       description: DNS records.
@@ -2721,25 +2728,7 @@ components:
         apps:
           description: Protected apps.
           type: array
-          items:
-            type: object
-            required: [app, group, allow, enforced, containers]
-            properties:
-              app:
-                description: Task name, or the container's address if it has no task.
-                type: string
-              group:
-                description: MUSTER_GROUP; empty if only default deny closes the app.
-                type: string
-              allow:
-                description: Normalized MUSTER_ALLOW.
-                type: string
-              enforced:
-                description: False in audit mode.
-                type: boolean
-              containers:
-                description: Containers with these labels.
-                type: integer
+          items: {$ref: "#/components/schemas/ProtectedApp"}
         denied:
           description: Connections of the last 24 hours that the labels do not allow, newest first.
           type: array
@@ -2765,16 +2754,40 @@ components:
         unheard:
           description: Nodes whose data is missing.
           type: array
-          items:
-            type: object
-            required: [node, why]
-            properties:
-              node:
-                description: Address of the node.
-                type: string
-              why:
-                description: Reason why the data is missing.
-                type: string
+          items: {$ref: "#/components/schemas/MissingNode"}
+
+    ProtectedApp:
+      description: An app and its policy labels.
+      type: object
+      required: [app, group, allow, enforced, containers]
+      properties:
+        app:
+          description: Task name, or the container's address if it has no task.
+          type: string
+        group:
+          description: MUSTER_GROUP; empty if only default deny closes the app.
+          type: string
+        allow:
+          description: Normalized MUSTER_ALLOW.
+          type: string
+        enforced:
+          description: False in audit mode.
+          type: boolean
+        containers:
+          description: Containers with these labels.
+          type: integer
+
+    MissingNode:
+      description: A node whose data is missing.
+      type: object
+      required: [node, why]
+      properties:
+        node:
+          description: Address of the node.
+          type: string
+        why:
+          description: Reason why the data is missing.
+          type: string
 
     PolicyDenial:
       description: Connections of one caller to one port.

@@ -404,6 +404,11 @@ def test_specification_lists_exactly_the_problem_kinds_in_the_source():
     assert set(Specification(DOCUMENT).keys["Problem.kind"]["enum"]) == kinds
 
 
+def test_references_name_whole_components():
+    """Client generators drop a schema that refers to a part of another one."""
+    assert not re.findall(r"#/components/\w+/\w+/.*", (SOURCE / "docs/openapi.yaml").read_text())
+
+
 def test_schemas_are_valid_and_describe_every_key():
     for schema in DOCUMENT["components"]["schemas"].values():
         jsonschema.Draft202012Validator.check_schema(schema)
