@@ -233,7 +233,8 @@ TEST_CASE_FIXTURE(WebApp, "an app fails while clients call the VIP that it has r
 }
 
 TEST_CASE_FIXTURE(WebApp, "an app that has passed its VIP to another one is not blamed for it") {
-  const Task successor = task("next.1", {named("web.marathon", 80)}, {"10.0.0.1:80"});
+  Task successor = task("next.1", {named("web.marathon", 80)}, {"10.0.0.1:80"});
+  successor.name = "next";
   apply(0, {added(instance(1)), added(successor)});
   apply(10, {added(task("web.2", {}, {"10.0.0.1:80"})), removed(instance(1))});
   apply(20, {removed(successor)});

@@ -124,8 +124,8 @@ TEST_CASE("a dropped task is a failure, and a long message keeps its end") {
                       R"("message":"Failed )" + std::string(340, 'x') + R"(: No such user")"));
   const auto failures = mirror.state.take_failures();
   REQUIRE(failures.size() == 1);
-  CHECK(failures[0].second.starts_with("TASK_DROPPED Failed"));
-  CHECK(failures[0].second.ends_with("No such user"));
+  CHECK(failures[0].second.starts_with("TASK_DROPPED \"Failed"));
+  CHECK(failures[0].second.ends_with("No such user\""));
   CHECK(failures[0].second.size() < 220);
 }
 
