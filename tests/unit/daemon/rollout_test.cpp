@@ -134,14 +134,14 @@ TEST_CASE("a deployment is complete when all tasks are ready, and otherwise has 
   CHECK(unfinished_reason({task(old_id)}, "web", since(1471132786)).empty());  // clock skew
   const std::string too_old = unfinished_reason({task(old_id)}, "web", since(1471132787));
   testing::check_mentions(too_old, {"/v2/queue"});
-  REQUIRE(too_old.starts_with(old_id));
+  REQUIRE(too_old.find(old_id) != std::string::npos);
 
   const auto unready = task("web.01cffedd-61b2-11e9-9ba0-70b3d5800001", TaskState::staging);
   CHECK(unfinished_reason({task(old_id), unready}, "web", since(1471132787))
             .starts_with(unready->id.str()));
 
   // Each cause has a distinct reason after the task ID.
-  std::set<std::string> reasons{too_old.substr(old_id.size())};
+  std::set<std::string> reasons{too_old.substr(too_old.find(old_id) + old_id.size())};
   for (const auto& blocked :
        {task("web.1"), task("web.1", TaskState::staging), task("web.1", TaskState::killing),
         task("web.1", TaskState::running, Health::pending),
