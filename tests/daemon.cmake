@@ -49,3 +49,5 @@ foreach(records plain signed)
 endforeach()
 muster_pytest("api: responses match openapi.yaml" e2e/api/openapi_test.py)
 muster_pytest("migration: the documented steps work on a former DC/OS node" e2e/docs/migration_test.py)
+
+muster_fuzzer(app_fact_fuzz muster::daemon)
