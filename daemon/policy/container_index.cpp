@@ -21,18 +21,33 @@ bool is_docker_address(const network::NodeNetwork& network, const IpAddress& add
   return network.docker && (network::v4_to_number(network::embedded_v4(address)) & kUpperHalf) != 0;
 }
 
+bool may_yield_address(const Task& task) {
+  return task.state == TaskState::killing && !is_pod_task(task.id);
+}
+
 /// Removes the tasks that are being killed and whose address Docker has given to a later task.
-/// Their containers have exited. The latest task stays, because its container may still be
-/// stopping.
+/// Their containers have exited. If the latest task is being killed too, all tasks stay, because
+/// their order is unknown after a restart.
 void drop_exited_docker_tasks(std::vector<const Task*>& tasks) {
   const Task* latest = nullptr;
   for (const Task* task : tasks) {
     if (!task->host_down) latest = task;
   }
-  if (latest == nullptr) return;
-  std::erase_if(tasks, [latest](const Task* task) {
-    return task != latest && task->state == TaskState::killing && !is_pod_task(task->id);
-  });
+  if (latest == nullptr || latest->state == TaskState::killing) return;
+  std::erase_if(tasks, [](const Task* task) { return may_yield_address(*task); });
+}
+
+/// Forgets the exited predecessors of a task whose kill begins, so that it keeps its own labels
+/// while it stops.
+void forget_predecessors(std::multimap<IpAddress, std::shared_ptr<const Task>>& tasks,
+                         const IpAddress& address, const TaskKey& key) {
+  auto [entry, last] = tasks.equal_range(address);
+  const auto own =
+      std::find_if(entry, last, [&key](const auto& one) { return key_of(*one.second) == key; });
+  if (own == last || own->second->state == TaskState::killing || own->second->host_down) return;
+  while (entry != own) {
+    entry = may_yield_address(*entry->second) ? tasks.erase(entry) : std::next(entry);
+  }
 }
 
 }  // namespace
@@ -148,6 +163,8 @@ void ContainerIndex::apply(const Change<Task>& change, TimePoint now,
     const auto old_group = membership_at(address);
     const auto old_remote = remote_at(address);
     const bool has_address = runs && std::ranges::count(change.after->addresses, address) > 0;
+    if (has_address && may_yield_address(*change.after) && is_docker_address(*network, address))
+      forget_predecessors(tasks_, address, key);
     store(address, key, has_address ? change.after : nullptr);
     remove(address);
     add(address, *network);

@@ -80,6 +80,7 @@ class PolicyNode {
     }
     for (const auto& [id, task] : tasks) {
       const auto old = view_.find(id);
+      if (old != view_.end() && old->second == task) continue;
       local_->index.apply(
           old == view_.end() ? testing::added(task) : testing::changed(old->second, task), {},
           unused);
@@ -266,9 +267,12 @@ TEST_CASE("a Docker task that is being killed yields its address only to a later
     };
     CHECK(admitted_with(TaskState::running, TaskState::running).empty());
     CHECK(admitted_with(TaskState::running, TaskState::killing).empty());
-    CHECK(admitted_with(TaskState::killing, TaskState::killing) == Callers{"b", "y"});
     node.restart({});
     CHECK(admitted_with(TaskState::killing, TaskState::running) == Callers{"b", "y"});
+    CHECK(admitted_with(TaskState::killing, TaskState::killing) == Callers{"b", "y"});
+    node.restart({});  // either task may now be the later one
+    CHECK(admitted_with(TaskState::killing, TaskState::killing).empty());
+    CHECK(node.reports_conflict());
   }
 }
 
