@@ -40,7 +40,7 @@ def is_open(site, path, forward_policy):
     is_old = setup.suite == "native"
     if path.by == "address" and target.kind in (*BRIDGES, "internal"):
         if caller.kind in ("mesos", "outside") and target.kind in BRIDGES:
-            return is_old and (forward_policy == "ACCEPT" or bool(target.host_port))
+            return is_old and (forward_policy == "ACCEPT" or (caller.kind == "outside" and bool(target.host_port)))
         return caller.kind == "host" or (caller.kind == target.kind and setup.icc)
     if {caller.kind, target.kind} in ({"internal"}, {"internal", "host"}):
         return None
@@ -113,4 +113,7 @@ def test_long_upgrade_keeps_the_paths_of_earlier_releases(site):
     for policy in FORWARD_POLICIES:
         check_table(site, policy)
         # 0.4.0 also opened internal networks and unpublished ports, which Docker blocks.
-        wait_until_open(previous[policy] | (oldest[policy] & without_rules[policy]))
+        restored = oldest[policy] & without_rules[policy]
+        if policy == "DROP":  # these stay closed as in 0.5.0, because the port may be published only on loopback
+            restored -= {path for path in restored if (path.caller.kind, path.by) == ("mesos", "address") and path.target.kind in BRIDGES}
+        wait_until_open(previous[policy] | restored)

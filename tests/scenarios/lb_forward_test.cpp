@@ -335,10 +335,6 @@ TEST_CASE("muster's rules follow Docker's jumps, and replace those of earlier re
                            "-m conntrack --ctreplsrc 9.0.0.0/8 -j RETURN\n"
                            "-m conntrack --ctstate DNAT ! --ctorigdst 127.0.0.0/8 -j RETURN\n"));
     CHECK(eventually_reaches(net.client, "11.0.0.1:80"));
-    // Docker appends such a rule for each published port.
-    net.node.shell("iptables-nft -A DOCKER -d 10.1.0.9 -j ACCEPT");
-    CHECK(eventually([&] { return list("DOCKER").ends_with("-j DROP\n"); }));
-    net.node.shell("iptables-nft -D DOCKER -d 10.1.0.9 -j ACCEPT");
     // Docker inserts such a rule for each new network.
     net.node.shell("iptables-nft -I DOCKER-ISOLATION-STAGE-2 -o br0 -j DROP");
     CHECK(eventually_reaches(net.client, "11.0.0.1:80"));

@@ -74,23 +74,18 @@ void note_jump(const std::string& target, bool is_conditional, std::uint64_t han
   for (const auto& own : chain.ours) chain.misplaced.insert(own.second);
 }
 
-void note_own_rule(const rules::Rule& rule, VerdictKind kind, Chain& chain) {
-  chain.ours.emplace(rule.comment(), rule.handle());
-  // Release 0.5.0 returned from this chain.
-  const bool is_outdated =
-      rule.chain() == forward::kDockerPortsChain && kind == VerdictKind::leave_chain;
-  if (kind == VerdictKind::drop) {
-    chain.own_drops.insert(rule.handle());
-  } else if (is_outdated || (chain.drops && forward::is_docker_chain(rule.chain()))) {
-    chain.misplaced.insert(rule.handle());
-  }
-}
-
 void note_rule(const rules::Rule& rule, std::string_view tag, Chain& chain) {
+  if (const std::string note = rule.comment(); forward::is_note(tag, note)) {
+    chain.ours.emplace(note, rule.handle());
+    // Release 0.5.0 returned from this chain.
+    const bool is_outdated = rule.chain() == forward::kDockerPortsChain &&
+                             rules::evaluate_for_all(rule).verdict.kind == VerdictKind::leave_chain;
+    if (is_outdated || (chain.drops && forward::is_docker_chain(rule.chain())))
+      chain.misplaced.insert(rule.handle());
+    return;
+  }
   const rules::RuleResult result = rules::evaluate_for_all(rule);
   const VerdictKind kind = result.verdict.kind;
-  if (forward::is_note(tag, rule.comment())) return note_own_rule(rule, kind, chain);
-  if (kind == VerdictKind::accept) chain.misplaced.merge(chain.own_drops);
   const bool is_conditional = result.match != rules::Match::yes;
   if (is_conditional && !chain.drops && chain.jumps.empty() && accepts_translated(rule)) {
     chain.accepts_translated = true;
@@ -111,14 +106,13 @@ class RuleWriter : private nft::TableWriter {
   }
 
   /// Inserts the rule after the one with the handle `after`, or else at the head of the chain.
-  /// A rule that drops goes to the end.
   void write(std::string_view chain, std::optional<std::uint64_t> after, std::string_view note,
              bool as_iptables) {
-    const bool drops = accepted_.way == forward::Way::to_other_bridges;
-    open(NFT_MSG_NEWRULE, after || drops ? NLM_F_APPEND : 0);
+    open(NFT_MSG_NEWRULE, after ? NLM_F_APPEND : 0);
     if (after) out_.u64_be(NFTA_RULE_POSITION, *after);
     out_.text(NFTA_RULE_TABLE, name_);
     out_.text(NFTA_RULE_CHAIN, chain);
+    const bool drops = accepted_.way == forward::Way::to_other_bridges;
     out_.nest(NFTA_RULE_EXPRESSIONS, [&] {
       if (drops) {
         meta_load(NFT_META_OIFNAME, nft::kReg);

@@ -24,14 +24,6 @@ std::string name_of(const forward::Table& table, const std::string& chain) {
   return std::string{forward::to_string(table.kind)} + " " + table.name + " " + chain;
 }
 
-/// Docker causes such an edit for each published port, so it is not worth a log line.
-bool only_moves_drop_rules(const forward::Edit& edit) {
-  return edit.add.size() == edit.remove.size() &&
-         std::ranges::all_of(edit.add, [](const forward::Accepted& rule) {
-           return rule.way == forward::Way::to_other_bridges;
-         });
-}
-
 }  // namespace
 
 Result<ForwardAccept::Done> ForwardAccept::run(const forward::Acceptance& acceptance) {
@@ -74,7 +66,7 @@ Result<ForwardOutcome> ForwardAccept::keep(const forward::Acceptance& acceptance
     const forward::Edit& edit = done->plan.edits[i];
     if (std::find(done->failed.begin(), done->failed.end(), i) != done->failed.end()) {
       failed.emplace(edit.table, edit.chain);
-    } else if (!only_moves_drop_rules(edit)) {
+    } else {
       outcome.changed += edit.add.size() + edit.remove.size();
     }
   }
