@@ -13,8 +13,8 @@ muster_library(cluster::core
     core/drain_replicator.cpp core/static_vip_overrides.cpp core/terminations.cpp core/vip_claims.cpp
     core/record_marks.cpp core/start_times.cpp core/succession.cpp core/unwanted_tasks.cpp
     core/join_deltas.cpp core/stored_task.cpp core/liveness.cpp core/speaker.cpp core/participant.cpp core/editor.cpp
-    core/record_decode.cpp
-    core/record_encode.cpp core/network_part.cpp core/record_marathon.cpp core/record_subnet.cpp core/records.cpp core/saved_state.cpp core/subnets.cpp core/table.cpp
+    core/record_cluster.cpp core/record_reader.cpp
+    core/record_task.cpp core/network_part.cpp core/record_marathon.cpp core/record_subnet.cpp core/records.cpp core/saved_state.cpp core/subnets.cpp core/table.cpp
     core/vip_address.cpp core/vip_allocator.cpp core/watch.cpp core/external.cpp
     core/node_addresses.cpp core/static_backends.cpp
     core/endpoint_reuse.cpp core/leader_check.cpp core/leader_choice.cpp core/provenance.cpp core/reported_agents.cpp core/standing.cpp

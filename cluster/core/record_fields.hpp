@@ -1,111 +1,41 @@
 #pragma once
 
-#include <cstddef>
+#include <concepts>
 #include <cstdint>
+#include <limits>
 #include <string_view>
+#include <type_traits>
 
 #include "cluster/core/records.hpp"
 
-/// The numbers on the wire, for the two who write and read them.
+// Each record lists its fields once, in an overload of `fields(codec, record)`. The codec is a
+// FieldWriter or a FieldReader. Field numbers ascend, never change their meaning, and are never
+// reused. Records are hashed and signed, so the encoding of a value must not change either.
 namespace muster::cluster {
 
-/// Per record. A number never changes its meaning and is never used again.
+/// Matches `Record` for the reader, and `const Record` for the writer.
+template <class T, class Record>
+concept MaybeConst = std::same_as<std::remove_const_t<T>, Record>;
+
+/// When the writer emits a field. The reader leaves a member unchanged if its field is absent.
+enum class Emit : std::uint8_t { unless_zero, always, never };
+
+/// When the reader checks a limit. This only selects the error for a record with several faults.
+enum class Validate : std::uint8_t { first, last };
+
+/// The largest number that the reader accepts by default. A negative number is two's complement.
+template <class Integer>
+inline constexpr std::uint64_t kMaxEncoded =
+    std::numeric_limits<std::make_unsigned_t<Integer>>::max();
+
+/// The fields that are also read without decoding the task.
 namespace task_field {
-enum : std::uint64_t {
-  name = 1,
-  discovery_name,
-  state,
-  health,
-  address,
-  host_ports,
-  port,
-  edge_label,
-  end
-};
-}
-namespace port_field {
-enum : std::uint64_t {
-  name = 1,
-  protocol,
-  number,
-  not_discovery,
-  container_port,
-  endpoint,
-  vip,       // kFirstVips of them, and no more: versions that know no `more_vips` refuse the task
-  more_vips  // the same, of those behind them
-};
-inline constexpr std::size_t kFirstVips = 64;
-}  // namespace port_field
-namespace vip_label_field {
-enum : std::uint64_t {
-  address = 1,
-  name,
-  port,
-  protocol,
-  spread,
-  locality,
-  affinity,
-  no_ejection,
-  slow_start
-};
-}
-namespace agent_field {
-enum : std::uint64_t { hostname = 1, address, port, zone, unseen };
-}
-namespace framework_field {
-enum : std::uint64_t { name = 1, hostname, endpoint, address };
-}
-namespace master_field {
-enum : std::uint64_t { hostname = 1, leading };
-}
-namespace vip_field {
-enum : std::uint64_t {
-  v4 = 1,
-  v6,
-  term,
-  sequence,
-  since_seconds,
-  unused_since_seconds,
-  former,
-  former_until_seconds,
-};
-}
-namespace complete_field {
-enum : std::uint64_t { agents = 1, speakers };
-}
-namespace speaker_field {
-enum : std::uint64_t { node = 1, resigned };
-}
-namespace watcher_field {
-enum : std::uint64_t { node = 1, epoch };
-}
-namespace checked_field {
-enum : std::uint64_t { health = 1, since_seconds, cause };
-}
-namespace connection_field {
-enum : std::uint64_t { node = 1, epoch, connected, polling_reason };
-}
-namespace app_status_field {
-enum : std::uint64_t { instances = 1, has_checks };
-}
-namespace app_field {
-enum : std::uint64_t { service_ports = 1, label };
-}
-namespace subnet_field {
-enum : std::uint64_t { node = 1, since_seconds, unused_since_seconds, mac };
-}
-namespace instance_field {
-enum : std::uint64_t { single = 1, started_ms, replaced };
-}
-namespace drain_field {
-enum : std::uint64_t { changed_ms = 1, drained };
-}
-namespace label_field {
-enum : std::uint64_t { name = 1, value };
+enum : std::uint64_t { name = 1, discovery_name = 2, edge_label = 8 };
 }
 
-constexpr std::uint64_t bit(std::uint64_t number) {
-  return std::uint64_t{1} << number;
+void label_fields(auto& codec, auto& label) {
+  codec.text(1, label.first);
+  codec.text(2, label.second);
 }
 
 inline bool valid_id(std::string_view id) {

@@ -6,141 +6,154 @@
 #include <span>
 #include <string>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "base/byte_reader.hpp"
-#include "base/utf8.hpp"
 #include "cluster/core/record_fields.hpp"
 #include "cluster/core/records.hpp"
 
-// Helpers for decoding the fields of a record, which may come from a newer release.
 namespace muster::cluster {
 
 using Bytes = std::span<const std::byte>;
-using Failure = std::optional<DecodeError>;
 
-/// Calls `take(number, bytes)` for each field, and stops at the first error. Field numbers must
-/// ascend. `lists` has a bit set for each field that may repeat. Fields above `last_known` are
-/// skipped.
-template <class Take>
-Failure read_fields(Bytes bytes, std::uint64_t last_known, std::uint64_t lists, Take take) {
-  ByteReader reader{bytes};
-  std::uint64_t last = 0;
-  while (reader.remaining() > 0) {
-    const std::uint64_t number = reader.varint();
-    const std::uint64_t size = reader.varint();
-    if (!reader.ok() || size > reader.remaining()) return DecodeError::truncated;
-    const Bytes value = reader.take(static_cast<std::size_t>(size));
-    if (number < last || number == 0) return DecodeError::bad_order;
-    if (number <= last_known) {
-      if (number == last && (lists & bit(number)) == 0) return DecodeError::bad_order;
-      if (const Failure failure = take(number, value)) return failure;
+/// Reads the fields of a record in one pass, so the IDs of successive calls must ascend. It skips
+/// the unknown fields of newer releases, and stops at the first error.
+class FieldReader {
+ public:
+  /// `record` supplies the members that come from the key, and the defaults of absent fields.
+  template <class Record>
+  static Result<Record, DecodeError> decode(Bytes bytes, Record record = {}) {
+    if (bytes.size() > kMaxRecordBytes) return DecodeError::too_long;
+    if (bytes.empty()) return DecodeError::truncated;
+    if (bytes[0] != std::byte{kRecordVersion}) return DecodeError::unsupported_version;
+    FieldReader reader{bytes.subspan(1)};
+    fields(reader, record);
+    if (!reader.finish()) return reader.error_;
+    return record;
+  }
+
+  void text(std::uint64_t id, std::string& value);
+  /// The writer truncates a text that is too long, instead of failing.
+  void truncated_text(std::uint64_t id, std::string& value) { text(id, value); }
+  /// Every number takes eight bytes.
+  template <std::integral Integer>
+  void number(std::uint64_t id, Integer& value, Emit = Emit::unless_zero,
+              std::uint64_t max = kMaxEncoded<Integer>) {
+    if (seek(id)) value = static_cast<Integer>(read_number(max));
+  }
+  template <class Integer>
+  void number(std::uint64_t id, std::optional<Integer>& value) {
+    if (seek(id)) value = static_cast<Integer>(read_number(kMaxEncoded<Integer>));
+  }
+  /// A byte that is written only for true. It must be 0 or 1.
+  void flag(std::uint64_t id, bool& value, Validate when = Validate::first) {
+    if (seek(id)) value = read_flag(when);
+  }
+  /// The same for a member that defaults to true.
+  void inverted_flag(std::uint64_t id, bool& value, Validate when = Validate::first) {
+    if (seek(id)) value = !read_flag(when);
+  }
+  /// A byte that is always written. Any value but 0 is true.
+  void boolean(std::uint64_t id, bool& value) {
+    if (seek(id)) value = read_byte() != 0;
+  }
+  /// A value above `last` is an error.
+  template <class Enum>
+  void closed_enum(std::uint64_t id, Enum& value, Enum last) {
+    if (!seek(id)) return;
+    value = static_cast<Enum>(read_byte());
+    check(value <= last);
+  }
+  /// For an enum that later releases may extend: a value above `last` reads as zero.
+  template <class Enum>
+  void open_enum(std::uint64_t id, Enum& value, Enum last, Emit = Emit::unless_zero) {
+    if (!seek(id)) return;
+    value = static_cast<Enum>(read_byte());
+    if (value > last) value = Enum{};
+  }
+
+  // In these three methods, T is Port, IpAddress or Endpoint.
+  template <class T>
+  void required(std::uint64_t id, T& value) {
+    std::optional<T> found;
+    optional(id, found);
+    if (found) {
+      value = *found;
+    } else {
+      has_missing_field_ = true;
     }
-    last = number;
   }
-  return std::nullopt;
-}
-
-inline Result<Bytes, DecodeError> open_record(Bytes bytes) {
-  if (bytes.size() > kMaxRecordBytes) return DecodeError::too_long;
-  if (bytes.empty()) return DecodeError::truncated;
-  if (std::to_integer<std::uint8_t>(bytes[0]) != kRecordVersion) {
-    return DecodeError::unsupported_version;
+  template <class T>
+  void optional(std::uint64_t id, std::optional<T>& value, std::size_t exact_bytes = 0) {
+    if (seek(id) && check(exact_bytes == 0 || value_.size() == exact_bytes)) parse(value_, value);
   }
-  return bytes.subspan(1);
-}
-
-inline Failure read_text(Bytes bytes, std::string& text) {
-  if (bytes.size() > kMaxTextBytes) return DecodeError::too_long;
-  text.assign(reinterpret_cast<const char*>(bytes.data()), bytes.size());
-  // Other releases may truncate a name inside a character. The repaired text must not grow, so that
-  // it can be encoded again.
-  if (!is_utf8(text)) text = cut_text(to_utf8(text), bytes.size());
-  return std::nullopt;
-}
-
-inline std::optional<std::uint8_t> read_u8(Bytes bytes) {
-  if (bytes.size() != 1) return std::nullopt;
-  return std::to_integer<std::uint8_t>(bytes[0]);
-}
-
-inline std::optional<std::uint64_t> read_u64(Bytes bytes) {
-  if (bytes.size() != 8) return std::nullopt;
-  return ByteReader{bytes}.u64();
-}
-
-inline std::optional<Port> read_port(Bytes bytes) {
-  if (bytes.size() != 2) return std::nullopt;
-  return Port::from(ByteReader{bytes}.u16());
-}
-
-template <class Array>
-IpAddress address_from(Bytes bytes) {
-  Array raw{};
-  for (std::size_t i = 0; i < raw.size(); ++i) {
-    raw[i] = std::to_integer<std::uint8_t>(bytes[i]);
+  template <class T>
+  void list(std::uint64_t id, std::vector<T>& values, std::size_t max_size) {
+    while (seek_repeated(id)) append(value_, values, max_size);
   }
-  return IpAddress{raw};
-}
+  /// One field that holds all ports.
+  void packed_ports(std::uint64_t id, std::vector<Port>& ports, std::size_t max_size,
+                    Validate when = Validate::first);
+  /// Exactly one of the two fields must be present.
+  void vip_host(std::uint64_t address_id, std::uint64_t name_id,
+                std::variant<IpAddress, VipName>& host);
 
-inline std::optional<IpAddress> read_address(Bytes bytes) {
-  if (bytes.size() == 4) return address_from<IpAddress::V4>(bytes);
-  if (bytes.size() == 16) return address_from<IpAddress::V6>(bytes);
-  return std::nullopt;
-}
+  /// A list whose items have their own fields(). If `split_at` is set, the items from that index on
+  /// use the next ID.
+  template <class T>
+  void nested_list(std::uint64_t id, std::vector<T>& items, std::size_t max_size, T (*make_blank)(),
+                   std::size_t split_at = 0) {
+    while (seek_repeated(id) || (split_at != 0 && seek_repeated(id + 1))) {
+      if (!check(items.size() < max_size, DecodeError::too_long)) return;
+      FieldReader nested{value_};
+      T item = make_blank();
+      fields(nested, item);
+      if (finish_nested(nested)) items.push_back(std::move(item));
+    }
+  }
+  void labels(std::uint64_t id, Labels& all);
+  void labels(std::uint64_t id, Shared<Labels>& all);
 
-inline std::optional<Endpoint> read_endpoint(Bytes bytes) {
-  if (bytes.size() < 2) return std::nullopt;
-  const auto address = read_address(bytes.first(bytes.size() - 2));
-  const auto port = read_port(bytes.last(2));
-  if (!address || !port) return std::nullopt;
-  return Endpoint{*address, *port};
-}
+ private:
+  explicit FieldReader(Bytes bytes) : in_{bytes} {}
 
-/// Stores a parsed value, or returns bad_value if parsing failed.
-template <class T, class Target>
-Failure store(const std::optional<T>& value, Target& target) {
-  if (!value) return DecodeError::bad_value;
-  target = *value;
-  return std::nullopt;
-}
+  /// Returns true, and consumes the field, if the next known field has this ID.
+  bool seek(std::uint64_t id);
+  bool seek_repeated(std::uint64_t id);
+  /// Loads the next field. Returns false at the end or after an error.
+  bool advance();
+  /// Skips the remaining fields, and returns true if the record is valid.
+  bool finish();
+  bool finish_nested(FieldReader& nested);
+  /// Keeps the first error, and returns true if there has been none.
+  bool check(bool is_valid, DecodeError error = DecodeError::bad_value);
 
-template <class T>
-Failure store_next(const std::optional<T>& value, std::vector<T>& list, std::size_t max_size) {
-  if (!value) return DecodeError::bad_value;
-  if (list.size() == max_size) return DecodeError::too_long;
-  list.push_back(*value);
-  return std::nullopt;
-}
+  std::uint8_t read_byte();
+  bool read_flag(Validate when);
+  std::uint64_t read_number(std::uint64_t max);
+  void parse(Bytes bytes, std::optional<Port>& port);
+  void parse(Bytes bytes, std::optional<IpAddress>& address);
+  void parse(Bytes bytes, std::optional<Endpoint>& endpoint);
+  template <class T>
+  void append(Bytes bytes, std::vector<T>& values, std::size_t max_size) {
+    std::optional<T> value;
+    parse(bytes, value);
+    if (value && check(values.size() < max_size, DecodeError::too_long)) values.push_back(*value);
+  }
 
-template <class Enum>
-Failure store_enum(Bytes bytes, Enum last, Enum& target) {
-  const auto value = read_u8(bytes);
-  if (!value || *value > static_cast<std::uint8_t>(last)) return DecodeError::bad_value;
-  target = static_cast<Enum>(*value);
-  return std::nullopt;
-}
+  ByteReader in_;
+  // The field that advance() loaded last.
+  std::uint64_t id_ = 0;
+  Bytes value_;
+  bool is_consumed_ = true;
+  bool may_repeat_ = false;
 
-inline Failure read_label(Bytes bytes, Labels& labels) {
-  std::pair<std::string, std::string> label;
-  const auto failure =
-      read_fields(bytes, label_field::value, 0, [&](std::uint64_t number, Bytes value) {
-        return read_text(value, number == label_field::name ? label.first : label.second);
-      });
-  if (failure) return failure;
-  if (labels.size() >= kMaxAppLabels) return DecodeError::too_long;
-  labels.insert(std::move(label));
-  return std::nullopt;
-}
-
-/// Like store_enum(), for an enum that later releases may extend: an unknown value reads as the
-/// default.
-template <class Enum>
-Failure read_choice(Bytes bytes, Enum last, Enum& target) {
-  const auto value = read_u8(bytes);
-  if (!value) return DecodeError::bad_value;
-  target = *value <= static_cast<std::uint8_t>(last) ? static_cast<Enum>(*value) : Enum{};
-  return std::nullopt;
-}
+  bool has_failed_ = false;
+  DecodeError error_ = DecodeError::bad_value;  // only if has_failed_
+  // finish() reports these two if there is no other error.
+  bool has_missing_field_ = false;
+  bool has_bad_value_ = false;
+};
 
 }  // namespace muster::cluster

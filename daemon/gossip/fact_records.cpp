@@ -8,21 +8,33 @@
 #include <string_view>
 #include <utility>
 
-#include "base/utf8.hpp"
 #include "cluster/core/record_reader.hpp"
 #include "cluster/core/record_writer.hpp"
 
 namespace muster::daemon {
 namespace {
 
-/// The first fields of a record, which are numbered from 1. FactNumbers follows. Other releases
-/// depend on both orders, so a new field needs a number after kLastFactField.
+/// Fields 1 to 7 of a record. A new text needs its own line at the end of fields().
 constexpr std::array kFactTexts{&api::AppFact::app,    &api::AppFact::kind,   &api::AppFact::node,
                                 &api::AppFact::caller, &api::AppFact::target, &api::AppFact::detail,
                                 &api::AppFact::reason};
-/// `failed`, `total`, `partial`, `since_seconds`, `last_seconds`, and the Unix time of these ages.
-using FactNumbers = std::array<std::uint64_t, 6>;
-constexpr std::uint64_t kLastFactField = kFactTexts.size() + std::tuple_size_v<FactNumbers>;
+
+struct FactRecord {
+  api::AppFact fact;
+  std::uint64_t written_seconds = 0;  // the Unix time to which the fact's ages refer
+};
+
+void fields(auto& codec, cluster::MaybeConst<FactRecord> auto& record) {
+  std::uint64_t id = 0;
+  for (const auto text : kFactTexts) codec.truncated_text(++id, record.fact.*text);
+  codec.number(8, record.fact.failed);
+  codec.number(9, record.fact.total);
+  codec.number(10, record.fact.partial, cluster::Emit::unless_zero,
+               cluster::kMaxEncoded<std::uint64_t>);
+  codec.number(11, record.fact.since_seconds);
+  codec.number(12, record.fact.last_seconds);
+  codec.number(13, record.written_seconds);
+}
 
 /// Ages are whole seconds, so two samples of one start time can differ by this much.
 constexpr std::int64_t kFactRoundingSeconds = 2;
@@ -51,21 +63,8 @@ bool is_same_fact(const api::AppFact& a, const api::AppFact& b) {
 }
 
 std::vector<std::byte> encode_fact(const api::AppFact& fact, FactRecords::WallTime wall) {
-  cluster::FieldWriter out;
-  std::uint64_t field = 0;
-  for (const auto text : kFactTexts)
-    out.text(++field, cut_text(fact.*text, cluster::kMaxTextBytes));
-  const FactNumbers numbers{fact.failed,
-                            fact.total,
-                            fact.partial ? 1U : 0U,
-                            static_cast<std::uint64_t>(fact.since_seconds),
-                            static_cast<std::uint64_t>(fact.last_seconds),
-                            to_unix_seconds(wall)};
-  for (const std::uint64_t number : numbers) {
-    ++field;
-    if (number != 0) out.u64(field, number);
-  }
-  return *std::move(out).finish();  // The truncated texts cannot exceed a limit.
+  // The truncated texts cannot exceed a limit.
+  return *cluster::FieldWriter::encode(FactRecord{fact, to_unix_seconds(wall)});
 }
 
 struct DecodedFact {
@@ -74,24 +73,10 @@ struct DecodedFact {
 };
 
 std::optional<DecodedFact> decode_fact(cluster::Bytes bytes, FactRecords::WallTime wall) {
-  const auto fields = cluster::open_record(bytes);
-  api::AppFact fact;
-  FactNumbers numbers{};
-  const auto read_field = [&](std::uint64_t field, cluster::Bytes value) {
-    if (field <= kFactTexts.size())
-      return cluster::read_text(value, fact.*kFactTexts.at(field - 1));
-    return cluster::store(cluster::read_u64(value), numbers.at(field - 1 - kFactTexts.size()));
-  };
-  if (!fields || cluster::read_fields(*fields, kLastFactField, 0, read_field)) return std::nullopt;
-  if (fact.kind.empty()) return std::nullopt;
-  const auto [failed, total, partial, since, last, written] = numbers;
-  fact.failed = failed;
-  fact.total = total;
-  fact.partial = partial != 0;
-  fact.since_seconds = static_cast<std::int64_t>(since);
-  fact.last_seconds = static_cast<std::int64_t>(last);
-  const auto age = static_cast<std::int64_t>(to_unix_seconds(wall) - written);
-  return DecodedFact{std::move(fact), std::chrono::seconds{bounded_age(age)}};
+  auto record = cluster::FieldReader::decode<FactRecord>(bytes);
+  if (!record || record->fact.kind.empty()) return std::nullopt;
+  const auto age = static_cast<std::int64_t>(to_unix_seconds(wall) - record->written_seconds);
+  return DecodedFact{std::move(record->fact), std::chrono::seconds{bounded_age(age)}};
 }
 
 }  // namespace
