@@ -1,10 +1,10 @@
 #include "edge/core/rollout.hpp"
 
 #include <algorithm>
-#include <chrono>
 #include <set>
 #include <utility>
 
+#include "base/iso_time.hpp"
 #include "base/text.hpp"
 
 namespace muster::edge {
@@ -20,30 +20,11 @@ struct MergedVersions {
 /// Returns a key that sorts ISO 8601 timestamps by time. Without an offset, they count as UTC.
 /// Other text sorts before them, alphabetically.
 std::pair<std::int64_t, std::string> time_key(std::string_view text) {
-  using namespace std::chrono;
-  constexpr std::size_t kDateLength = 10;
-  const std::size_t zone = std::min(text.find_first_of("Zz+-", kDateLength), text.size());
-  const std::size_t fraction = std::min(text.find('.'), zone);
-  std::vector<int> fields;
-  for (const std::string_view field : split(text.substr(0, fraction), "-:Tt ")) {
-    fields.push_back(parse_number<std::uint16_t>(field).value_or(0));
-  }
-  if (fields.size() < 3) return {0, std::string{text}};
-  fields.resize(6);
-  const sys_days date{year{fields[0]} / fields[1] / fields[2]};
-  std::string offset{text.substr(zone)};  // "+02:00", "+0200" or "+02"
-  std::erase(offset, ':');
-  offset.resize(5, '0');
-  const auto two_digits = [&offset](std::size_t at) {
-    return parse_number<int>(offset.substr(at, 2)).value_or(0);
-  };
-  const minutes shift =
-      (hours{two_digits(1)} + minutes{two_digits(3)}) * (offset[0] == '-' ? -1 : 1);
-  const sys_seconds time =
-      date + hours{fields[3]} + minutes{fields[4]} + seconds{fields[5]} - shift;
-  std::string decimals{text.substr(fraction, zone - fraction)};
+  const auto time = parse_iso_time(text);
+  if (!time) return {0, std::string{text}};
+  std::string decimals{time->fraction};
   decimals.erase(decimals.find_last_not_of(".0") + 1);
-  return {time.time_since_epoch().count(), std::move(decimals)};
+  return {time->unix_seconds, std::move(decimals)};
 }
 
 bool was_scaled_later(const Deployment& old, const Deployment& next) {
