@@ -6,10 +6,10 @@
 #include <vector>
 
 #include "base/cluster_delta.hpp"
+#include "base/io/host_cache.hpp"
 #include "base/io/task_group.hpp"
 #include "cluster/core/external.hpp"
 #include "daemon/config.hpp"
-#include "daemon/lb/host_cache.hpp"
 #include "daemon/runtime.hpp"
 #include "lb/core/reserved_addresses.hpp"
 

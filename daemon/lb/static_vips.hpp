@@ -3,10 +3,10 @@
 #include <string>
 #include <vector>
 
+#include "base/io/host_cache.hpp"
 #include "base/io/task_group.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/gossip/shard_owner.hpp"
-#include "daemon/lb/host_cache.hpp"
 
 namespace muster::daemon {
 

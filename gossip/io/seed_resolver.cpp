@@ -1,5 +1,6 @@
 #include "gossip/io/seed_resolver.hpp"
 
+#include <set>
 #include <utility>
 
 #include <boost/asio/redirect_error.hpp>
@@ -40,15 +41,20 @@ std::optional<std::vector<SeedResolver::HostPort>> SeedResolver::parse(
 
 SeedResolver::SeedResolver(const asio::any_io_executor& executor, Resolver::Options options,
                            std::vector<HostPort> names, Callbacks callbacks)
-    : resolver_{std::make_unique<Resolver>(executor, std::move(options))},
+    : hosts_{executor, callbacks.on_resolved, std::move(options)},
       timer_{executor},
       names_{std::move(names)},
-      callbacks_{std::move(callbacks)} {}
+      callbacks_{std::move(callbacks)} {
+  std::set<std::string> hosts;
+  for (const HostPort& name : names_) hosts.insert(name.host);
+  hosts_.set_hosts(hosts);
+}
 
 std::vector<Endpoint> SeedResolver::endpoints() const {
   std::vector<Endpoint> all;
-  for (const auto& [name, addresses] : resolved_) {
-    all.insert(all.end(), addresses.begin(), addresses.end());
+  for (const HostPort& name : std::set<HostPort>(names_.begin(), names_.end())) {
+    for (const IpAddress& address : hosts_.at(name.host).addresses)
+      all.push_back({address, name.port});
   }
   return all;
 }
@@ -56,17 +62,10 @@ std::vector<Endpoint> SeedResolver::endpoints() const {
 asio::awaitable<void> SeedResolver::run() {
   for (;;) {
     for (const HostPort& name : names_) {
-      const auto addresses = co_await resolver_->resolve(name.host, kLookupTimeout);
-      if (is_stopped()) co_return;
-      if (!addresses) {
-        // Keep the previous addresses, which may still be correct.
-        callbacks_.on_error("cannot resolve " + name.host + ": " + addresses.error().message());
-        continue;
-      }
-      auto& found = resolved_[name];
-      found.clear();
-      for (const IpAddress& address : *addresses) found.push_back({address, name.port});
-      callbacks_.on_resolved();
+      co_await hosts_.refresh(name.host, kLookupTimeout);
+      if (hosts_.is_stopped()) co_return;
+      const std::string& error = hosts_.at(name.host).error;
+      if (!error.empty()) callbacks_.on_error("cannot resolve " + name.host + ": " + error);
     }
     const TimePoint finished = Clock::now();
     for (;;) {
@@ -76,7 +75,7 @@ asio::awaitable<void> SeedResolver::run() {
       ErrorCode error;
       timer_.expires_after(Duration{1'000});
       co_await timer_.async_wait(asio::redirect_error(asio::use_awaitable, error));
-      if (is_stopped()) co_return;
+      if (hosts_.is_stopped()) co_return;
     }
   }
 }

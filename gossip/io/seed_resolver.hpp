@@ -2,8 +2,6 @@
 
 #include <compare>
 #include <functional>
-#include <map>
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -13,7 +11,7 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "base/endpoint.hpp"
-#include "base/io/resolver.hpp"
+#include "base/io/host_cache.hpp"
 
 namespace muster::gossip {
 
@@ -40,17 +38,14 @@ class SeedResolver {
 
   boost::asio::awaitable<void> run();
   /// Aborts the lookup in progress. The caller must also cancel run().
-  void stop() { resolver_.reset(); }
+  void stop() { hosts_.stop(); }
   std::vector<Endpoint> endpoints() const;
 
  private:
-  bool is_stopped() const noexcept { return resolver_ == nullptr; }
-
-  std::unique_ptr<Resolver> resolver_;
+  HostCache hosts_;
   boost::asio::steady_timer timer_;
   std::vector<HostPort> names_;
   Callbacks callbacks_;
-  std::map<HostPort, std::vector<Endpoint>> resolved_;
 };
 
 }  // namespace muster::gossip

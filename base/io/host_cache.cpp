@@ -1,4 +1,4 @@
-#include "daemon/lb/host_cache.hpp"
+#include "base/io/host_cache.hpp"
 
 #include <algorithm>
 
@@ -6,15 +6,18 @@
 
 #include "base/io/token.hpp"
 
-namespace muster::daemon {
+namespace muster {
 namespace {
 
 constexpr Duration kLookupTimeout{5'000};  // allows one retransmission
 
 }  // namespace
 
-HostCache::HostCache(const boost::asio::any_io_executor& executor, std::function<void()> on_change)
-    : resolver_{executor}, on_change_{std::move(on_change)}, timer_{executor, TimePoint::max()} {}
+HostCache::HostCache(const boost::asio::any_io_executor& executor, std::function<void()> on_change,
+                     Resolver::Options options)
+    : resolver_{std::in_place, executor, std::move(options)},
+      on_change_{std::move(on_change)},
+      timer_{executor, TimePoint::max()} {}
 
 void HostCache::set_hosts(const std::set<std::string>& hosts) {
   std::erase_if(entries_, [&hosts](const auto& entry) { return !hosts.contains(entry.first); });
@@ -47,9 +50,14 @@ boost::asio::awaitable<void> HostCache::run_worker() {
     }
     const std::string host = queue_.begin()->second;
     queue_.erase(queue_.begin());
-    auto answer = co_await resolver_.resolve_with_ttl(host, kLookupTimeout);
-    store(host, std::move(answer));
+    co_await refresh(host, kLookupTimeout);
   }
+}
+
+boost::asio::awaitable<void> HostCache::refresh(std::string host, Duration timeout) {
+  if (is_stopped()) co_return;
+  auto answer = co_await resolver_->resolve_with_ttl(host, timeout);
+  if (!is_stopped()) store(host, std::move(answer));
 }
 
 void HostCache::store(const std::string& host, Result<Resolver::Answer> answer) {
@@ -80,4 +88,4 @@ void HostCache::set_timer() {
   if (timer_.expiry() != due) timer_.expires_at(due);
 }
 
-}  // namespace muster::daemon
+}  // namespace muster

@@ -3,6 +3,7 @@
 #include <chrono>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -14,10 +15,10 @@
 
 #include "base/io/resolver.hpp"
 
-namespace muster::daemon {
+namespace muster {
 
 /// Keeps the addresses of a set of host names current by resolving each name again when its TTL
-/// expires. After a failed lookup, a name keeps its last addresses. Control thread only.
+/// expires. After a failed lookup, a name keeps its last addresses. Single executor.
 class HostCache {
  public:
   /// Applies after a failure, and to results without a TTL, such as those from /etc/hosts.
@@ -33,7 +34,8 @@ class HostCache {
   };
 
   /// `on_change` is called after a name's first lookup, and when its addresses or error change.
-  HostCache(const boost::asio::any_io_executor& executor, std::function<void()> on_change);
+  HostCache(const boost::asio::any_io_executor& executor, std::function<void()> on_change,
+            Resolver::Options options = {});
 
   /// Replaces the set of names, and resolves all of them immediately. Known names keep their
   /// addresses until then.
@@ -45,16 +47,21 @@ class HostCache {
 
   /// Performs one lookup at a time until it is cancelled. Spawn several for concurrent lookups.
   boost::asio::awaitable<void> run_worker();
+  /// Resolves one name immediately, for an owner that has its own schedule instead of workers.
+  boost::asio::awaitable<void> refresh(std::string host, Duration timeout);
+  /// Aborts the lookups in progress. The owner must also cancel its workers.
+  void stop() { resolver_.reset(); }
+  bool is_stopped() const noexcept { return !resolver_; }
 
  private:
   void store(const std::string& host, Result<Resolver::Answer> answer);
   void set_timer();
 
-  Resolver resolver_;
+  std::optional<Resolver> resolver_;
   std::function<void()> on_change_;
   std::map<std::string, Entry> entries_;
   std::set<std::pair<TimePoint, std::string>> queue_;  // by Entry::due; without running lookups
   boost::asio::steady_timer timer_;                    // all idle workers wait for it
 };
 
-}  // namespace muster::daemon
+}  // namespace muster
