@@ -35,6 +35,9 @@ struct MarathonConnection {
   friend bool operator==(const MarathonConnection&, const MarathonConnection&) = default;
 };
 
+// These three texts are part of the protocol. They are replicated and saved, and other releases
+// restore a task's state from them. Rewording one breaks mixed clusters.
+
 /// CheckedTask::cause of a pending task that waits for its readiness check.
 inline constexpr const char* kReadinessCause = "readiness check";
 /// The cause if its deployment was canceled first, so that Marathon will not repeat the check.

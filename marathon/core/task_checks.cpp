@@ -10,6 +10,7 @@ namespace {
 
 constexpr std::int64_t kMillisecondsPerSecond = 1000;
 /// A record has one cause, so that of an unhealthy task ends with its readiness after this text.
+/// Part of the protocol, like kReadinessCause.
 constexpr std::string_view kCauseSeparator = "; also waiting for the ";
 
 /// Returns the time at which the task became healthy. Marathon does not record the first success

@@ -9,6 +9,7 @@
 
 #include "marathon/core/health_tracker.hpp"
 #include "marathon/core/hints.hpp"
+#include "marathon/core/task_checks.hpp"
 
 using namespace muster;
 using namespace muster::marathon;
@@ -272,4 +273,21 @@ TEST_CASE("app IDs that collide with Marathon's routes are recognized") {
     CHECK_MESSAGE(has_reserved_segment(id), id);
   }
   CHECK_FALSE(has_reserved_segment("/shop/tasks-api"));
+}
+
+// Released versions write and parse these literals, so they must never change.
+TEST_CASE("the causes that other releases parse keep their text") {
+  CHECK(std::string{kGracePeriodCause} == "no success yet in the grace period");
+  const std::vector<std::pair<std::string, Readiness::State>> causes{
+      {"readiness check", Readiness::State::waiting},
+      {"readiness check of a canceled deployment", Readiness::State::canceled}};
+  for (const auto& [cause, state] : causes) {
+    const CheckedTask pending{{}, Health::pending, 0, cause};
+    const CheckedTask failing{{}, Health::unhealthy, 0, "timeout; also waiting for the " + cause};
+    for (const CheckedTask& published : {pending, failing}) {
+      TaskChecks restored{published};
+      CHECK(restored.readiness().state() == state);
+      CHECK(restored.result().cause == published.cause);
+    }
+  }
 }
