@@ -18,7 +18,6 @@
 #include "daemon/config.hpp"
 #include "daemon/health/health.hpp"
 #include "daemon/http/router.hpp"
-#include "metrics/instruments.hpp"
 
 /// jemalloc's control function. It is null in programs that use another allocator.
 extern "C" [[gnu::weak]] int mallctl(const char* name, void* old_value, std::size_t* old_size,
@@ -73,14 +72,6 @@ api::Changes describe_changes(const RecentChanges& changes) {
 ClusterState::ClusterState(Runtime& runtime, Hooks hooks)
     : runtime_{runtime},
       hooks_{std::move(hooks)},
-      skipped_{metrics::counter_family(runtime.registry, "muster_cluster_problems_total",
-                                       "Skipped records and Mesos updates, by kind")},
-      reporting_agents_{metrics::gauge(
-          runtime.registry, "muster_cluster_speaking_agents",
-          "Mesos agents whose tasks are reported by their local node instead of the master")},
-      held_own_tasks_{metrics::gauge(
-          runtime.registry, "muster_cluster_held_own_tasks",
-          "Tasks that are missing from the local Mesos agent's response and kept by hold-down")},
       cluster_{cluster_options(runtime.config, start_times_)},
       static_vips_{{},
                    runtime.started,

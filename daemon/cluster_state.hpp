@@ -22,6 +22,7 @@
 #include "daemon/queries/task_index.hpp"
 #include "daemon/runtime.hpp"
 #include "daemon/saver.hpp"
+#include "metrics/instruments.hpp"
 
 namespace muster {
 class ClusterParts;
@@ -94,9 +95,15 @@ class ClusterState final : public Module {
 
   Runtime& runtime_;
   Hooks hooks_;
-  prometheus::Family<prometheus::Counter>& skipped_;
-  prometheus::Gauge& reporting_agents_;
-  prometheus::Gauge& held_own_tasks_;
+  metrics::CounterFamily& skipped_ =
+      metrics::counter_family(runtime_.registry, "muster_cluster_problems_total",
+                              "Skipped records and Mesos updates, by kind");
+  prometheus::Gauge& reporting_agents_ = metrics::gauge(
+      runtime_.registry, "muster_cluster_speaking_agents",
+      "Mesos agents whose tasks are reported by their local node instead of the master");
+  prometheus::Gauge& held_own_tasks_ = metrics::gauge(
+      runtime_.registry, "muster_cluster_held_own_tasks",
+      "Tasks that are missing from the local Mesos agent's response and kept by hold-down");
   cluster::StartTimes start_times_;
   cluster::Cluster cluster_;
   TaskIndex task_index_{cluster_.view()};

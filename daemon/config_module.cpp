@@ -11,7 +11,6 @@
 #include "daemon/health/health.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/validate.hpp"
-#include "metrics/instruments.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -76,12 +75,7 @@ void check_config(const ConfigHealth& health, HealthReport& report) {
 }
 
 ConfigModule::ConfigModule(Runtime& runtime, GossipModule& gossip, std::function<Config()> load)
-    : runtime_{runtime},
-      gossip_{gossip},
-      load_{std::move(load)},
-      restart_pending_{metrics::gauge(
-          runtime.registry, "muster_config_restart_pending",
-          "1 while the configuration files have a change that only a restart applies")} {}
+    : runtime_{runtime}, gossip_{gossip}, load_{std::move(load)} {}
 
 void ConfigModule::start(TaskGroup& tasks) {
   const Config::Source& source = runtime_.config.source;

@@ -8,6 +8,7 @@
 
 #include "api/control.hpp"
 #include "daemon/runtime.hpp"
+#include "metrics/instruments.hpp"
 
 namespace muster::daemon {
 
@@ -46,7 +47,9 @@ class ConfigModule final : public Module {
   GossipModule& gossip_;
   std::function<Config()> load_;
   ConfigHealth health_;
-  prometheus::Gauge& restart_pending_;
+  prometheus::Gauge& restart_pending_ =
+      metrics::gauge(runtime_.registry, "muster_config_restart_pending",
+                     "1 while the configuration files have a change that only a restart applies");
   Config::Source last_source_;  // at the previous check; empty if a file was unreadable
   TimePoint next_validation_{};
   unsigned reloads_ = 0;

@@ -38,12 +38,7 @@ void CheckRun::run_here(const std::function<void()>& work) {
   cpu_time_ += thread_cpu_time() - before;
 }
 
-HostChecks::HostChecks(prometheus::Registry& registry)
-    : last_success_{metrics::gauge_family(
-          registry, "muster_host_check_last_success_timestamp_seconds",
-          "Time at which a periodic host check last completed, in seconds since the Unix epoch")},
-      duration_{metrics::gauge_family(registry, "muster_host_check_duration_seconds",
-                                      "Duration of the latest run of a periodic host check")} {}
+HostChecks::HostChecks(prometheus::Registry& registry) : registry_{registry} {}
 
 asio::awaitable<void> HostChecks::run_check(
     CheckSchedule schedule, std::function<void(CheckRun&)> check,

@@ -136,8 +136,13 @@ class HostChecks {
       std::function<boost::asio::awaitable<void>(CheckRun&)> async_check);
 
   std::list<Subscriber> subscribers_;  // one per check
-  metrics::GaugeFamily& last_success_;
-  metrics::GaugeFamily& duration_;
+  prometheus::Registry& registry_;
+  metrics::GaugeFamily& last_success_ = metrics::gauge_family(
+      registry_, "muster_host_check_last_success_timestamp_seconds",
+      "Time at which a periodic host check last completed, in seconds since the Unix epoch");
+  metrics::GaugeFamily& duration_ =
+      metrics::gauge_family(registry_, "muster_host_check_duration_seconds",
+                            "Duration of the latest run of a periodic host check");
   NamedPool thread_{"host-checks"};
 };
 

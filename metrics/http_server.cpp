@@ -29,8 +29,6 @@
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/core/tcp_stream.hpp>
 #include <boost/beast/http.hpp>
-#include <prometheus/counter.h>
-#include <prometheus/gauge.h>
 
 #include "base/assert.hpp"
 #include "base/io/free_bind.hpp"
@@ -125,12 +123,19 @@ struct HttpServer::Impl {
   Slots waited;
   std::size_t listings = 0;  // list responses that are running or queued
 
-  prometheus::Family<prometheus::Counter>& requests;
-  prometheus::Family<prometheus::Counter>& closed;
-  prometheus::Counter& malformed;
-  prometheus::Gauge& open;
-  prometheus::Gauge& unsent_bytes;
-  prometheus::Gauge& waiting;
+  prometheus::Registry& metric_registry;
+  CounterFamily& requests = counter_family(metric_registry, "muster_http_requests_total",
+                                           "HTTP responses sent, by status code.");
+  CounterFamily& closed = counter_family(metric_registry, "muster_http_connections_closed_total",
+                                         "HTTP connections closed by the server, by reason.");
+  prometheus::Counter& malformed =
+      counter(metric_registry, "muster_http_malformed_requests_total", "Malformed HTTP requests.");
+  prometheus::Gauge& open =
+      gauge(metric_registry, "muster_http_connections", "Open HTTP connections.");
+  prometheus::Gauge& unsent_bytes = gauge(metric_registry, "muster_http_unsent_bytes",
+                                          "Bytes of HTTP responses waiting to be sent.");
+  prometheus::Gauge& waiting = gauge(metric_registry, "muster_http_waiting",
+                                     "HTTP requests waiting for a change or for other nodes.");
 };
 
 namespace {
@@ -224,17 +229,7 @@ HttpServer::Impl::Impl(asio::any_io_executor executor, asio::thread_pool& pool,
       rendering{executor, std::max<std::size_t>(options.max_rendering, 1)},
       listing{executor, 1},
       waited{executor, 1},
-      requests{counter_family(registry, "muster_http_requests_total",
-                              "HTTP responses sent, by status code.")},
-      closed{counter_family(registry, "muster_http_connections_closed_total",
-                            "HTTP connections closed by the server, by reason.")},
-      malformed{
-          counter(registry, "muster_http_malformed_requests_total", "Malformed HTTP requests.")},
-      open{gauge(registry, "muster_http_connections", "Open HTTP connections.")},
-      unsent_bytes{gauge(registry, "muster_http_unsent_bytes",
-                         "Bytes of HTTP responses waiting to be sent.")},
-      waiting{gauge(registry, "muster_http_waiting",
-                    "HTTP requests waiting for a change or for other nodes.")} {}
+      metric_registry{registry} {}
 
 HttpServer::HttpServer(asio::any_io_executor control, asio::thread_pool& workers,
                        HttpOptions options, prometheus::Registry& registry, Handler handler)

@@ -15,7 +15,6 @@
 #include "daemon/health/node_rules.hpp"
 #include "daemon/http/responses.hpp"
 #include "daemon/mesos/mesos_module.hpp"
-#include "metrics/instruments.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -53,13 +52,7 @@ api::ClusterStatus cluster_status(const ClusterState& state, const MesosModule& 
 
 HealthModule::HealthModule(Runtime& runtime, const ClusterState& state, const GossipModule& gossip,
                            const MesosModule& mesos)
-    : runtime_{runtime},
-      state_{state},
-      gossip_{gossip},
-      mesos_{mesos},
-      gauges_{metrics::gauge_family(
-          runtime.registry, "muster_problem",
-          "1 while this node has a problem of this kind, as listed in /v1/status")} {}
+    : runtime_{runtime}, state_{state}, gossip_{gossip}, mesos_{mesos} {}
 
 void HealthModule::add_status(api::Status& status, TimePoint now) const {
   status.cluster = cluster_status(state_, mesos_, now);

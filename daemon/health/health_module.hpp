@@ -2,6 +2,7 @@
 
 #include "daemon/health/health.hpp"
 #include "daemon/runtime.hpp"
+#include "metrics/instruments.hpp"
 
 namespace muster::daemon {
 
@@ -34,7 +35,9 @@ class HealthModule final : public Module {
   const MesosModule& mesos_;
   HealthTracker tracker_;
   std::vector<std::string> gate_reasons_{"the health check has not run yet"};
-  prometheus::Family<prometheus::Gauge>& gauges_;
+  metrics::GaugeFamily& gauges_ = metrics::gauge_family(
+      runtime_.registry, "muster_problem",
+      "1 while this node has a problem of this kind, as listed in /v1/status");
   bool logged_ready_ = false;
 };
 

@@ -42,11 +42,7 @@ const char* describe_wait(const std::string& cause) {
 }  // namespace
 
 MarathonModule::MarathonModule(Runtime& runtime, ClusterState& state, GossipModule& gossip)
-    : runtime_{runtime},
-      state_{state},
-      gossip_{gossip},
-      reachable_{metrics::gauge_family(runtime.registry, "muster_marathon_reachable",
-                                       "1 while the querying node can reach this Marathon")} {
+    : runtime_{runtime}, state_{state}, gossip_{gossip} {
   gossip.attach(cluster::ShardKind::marathon, *this);
   status_.configured = !runtime.config.marathon.urls.empty();
   checks_.set_configured(status_.configured);

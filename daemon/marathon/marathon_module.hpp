@@ -88,7 +88,9 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   MarathonStatus status_;                        // without the local client's part
   std::filesystem::path saved_results_;          // empty without a state directory
   std::shared_ptr<std::atomic<bool>> is_saving_ = std::make_shared<std::atomic<bool>>(false);
-  metrics::GaugeFamily& reachable_;
+  metrics::GaugeFamily& reachable_ =
+      metrics::gauge_family(runtime_.registry, "muster_marathon_reachable",
+                            "1 while the querying node can reach this Marathon");
   std::map<FrameworkId, prometheus::Gauge*> reachable_series_;
   LogOnce log_once_;
 };

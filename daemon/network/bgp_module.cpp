@@ -26,14 +26,7 @@ bool has_outside_clients(const Config& config, Family family) {
 }  // namespace
 
 BgpModule::BgpModule(Runtime& runtime, const ClusterState& state, const LbModule& lb)
-    : runtime_{runtime},
-      state_{state},
-      lb_{lb},
-      vips_offered_{metrics::gauge_family(
-          runtime.registry, "muster_bgp_vips_offered",
-          "1 while this node can serve outside clients and lets BIRD announce the VIP range")},
-      session_up_{metrics::gauge_family(runtime.registry, "muster_bgp_session_up",
-                                        "1 while this node has a BGP session with the peer")} {}
+    : runtime_{runtime}, state_{state}, lb_{lb} {}
 
 void BgpModule::start(TaskGroup& tasks) {
   // Without load balancing, a lease may belong to another daemon on this host.

@@ -36,8 +36,12 @@ class BgpModule final : public Module {
   const LbModule& lb_;
   BgpHealth health_;
 
-  metrics::GaugeFamily& vips_offered_;
-  metrics::GaugeFamily& session_up_;
+  metrics::GaugeFamily& vips_offered_ = metrics::gauge_family(
+      runtime_.registry, "muster_bgp_vips_offered",
+      "1 while this node can serve outside clients and lets BIRD announce the VIP range");
+  metrics::GaugeFamily& session_up_ =
+      metrics::gauge_family(runtime_.registry, "muster_bgp_session_up",
+                            "1 while this node has a BGP session with the peer");
   std::map<std::string, prometheus::Gauge*> session_gauges_;
 };
 

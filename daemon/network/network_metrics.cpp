@@ -6,22 +6,7 @@
 
 namespace muster::daemon {
 
-NetworkMetrics::NetworkMetrics(prometheus::Registry& registry)
-    : peers_{metrics::gauge(registry, "muster_network_nodes",
-                            "Other nodes that this node routes overlay network traffic to")},
-      reduced_paths_{metrics::gauge(registry, "muster_network_smaller_paths",
-                                    "Nodes whose path MTU is smaller than the interface MTU")},
-      repairs_{metrics::counter(registry, "muster_network_mended_total",
-                                "Repairs of the overlay network's kernel entries")},
-      capacity_{metrics::gauge_family(registry, "muster_network_addresses",
-                                      "Container addresses in this node's subnets")},
-      used_{metrics::gauge_family(registry, "muster_network_addresses_used",
-                                  "Container addresses in use on this node")},
-      paths_{metrics::gauge_family(registry, "muster_network_paths",
-                                   "Other nodes by the path to their containers and its reason")},
-      fallbacks_{metrics::counter_family(
-          registry, "muster_network_fallbacks_total",
-          "Direct paths that stopped responding and returned to the tunnel")} {}
+NetworkMetrics::NetworkMetrics(prometheus::Registry& registry) : registry_{registry} {}
 
 /// These metrics exist only with `network.direct`.
 void NetworkMetrics::update_paths(const OverlayState& state, const std::vector<IpAddress>& peers) {

@@ -36,16 +36,7 @@ bool has_firewall() {
 
 SelfTestModule::SelfTestModule(Runtime& runtime, LbModule& lb, const DnsModule& dns,
                                const EdgeModule& edge)
-    : runtime_{runtime},
-      lb_{lb},
-      dns_{dns},
-      edge_{edge},
-      passed_{
-          metrics::gauge_family(runtime.registry, "muster_self_test_passed",
-                                "1 if the self-test of a traffic path passes, and 0 if it fails")},
-      timestamp_{metrics::gauge_family(
-          runtime.registry, "muster_self_test_timestamp_seconds",
-          "Time of the latest self-test result, in seconds since the Unix epoch")} {}
+    : runtime_{runtime}, lb_{lb}, dns_{dns}, edge_{edge} {}
 
 void SelfTestModule::start(TaskGroup& tasks) {
   tasks.spawn(runtime_.checks.repeat({"self_test", kSelfTestInterval},

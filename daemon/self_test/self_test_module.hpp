@@ -53,8 +53,12 @@ class SelfTestModule final : public Module {
   std::optional<Vip> sample_end_;
   bool has_suspicion_ = false;  // the sample then does not advance
 
-  metrics::GaugeFamily& passed_;
-  metrics::GaugeFamily& timestamp_;
+  metrics::GaugeFamily& passed_ =
+      metrics::gauge_family(runtime_.registry, "muster_self_test_passed",
+                            "1 if the self-test of a traffic path passes, and 0 if it fails");
+  metrics::GaugeFamily& timestamp_ =
+      metrics::gauge_family(runtime_.registry, "muster_self_test_timestamp_seconds",
+                            "Time of the latest self-test result, in seconds since the Unix epoch");
 };
 
 }  // namespace muster::daemon

@@ -8,7 +8,6 @@
 #include <boost/asio/post.hpp>
 
 #include "base/assert.hpp"
-#include "metrics/instruments.hpp"
 
 namespace muster::dns {
 namespace {
@@ -62,14 +61,7 @@ ZoneBuilder::ZoneBuilder(boost::asio::any_io_executor control, boost::asio::any_
       catalog_{std::move(options)},
       changed_{std::move(changed)},
       built_{std::move(built)},
-      problems_{metrics::counter_family(
-          registry, "muster_dns_problems_total",
-          "Problems that caused DNS records to be omitted or truncated, by kind")},
-      names_{metrics::gauge(registry, "muster_dns_names", "DNS names served")},
-      records_{metrics::gauge(registry, "muster_dns_records", "DNS records served")},
-      serial_{metrics::gauge(registry, "muster_dns_serial", "SOA serial number of the zones")},
-      queued_{metrics::gauge(registry, "muster_dns_queued_changes",
-                             "Cluster changes not yet applied to DNS")},
+      registry_{registry},
       flush_timer_{control_},
       serial_timer_{control_},
       rest_timer_{control_} {

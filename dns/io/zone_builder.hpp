@@ -17,14 +17,7 @@
 #include "base/time.hpp"
 #include "dns/core/catalog.hpp"
 #include "dns/core/zone_snapshot.hpp"
-
-namespace prometheus {
-class Counter;
-template <class T>
-class Family;
-class Gauge;
-class Registry;
-}  // namespace prometheus
+#include "metrics/instruments.hpp"
 
 namespace muster::dns {
 
@@ -106,11 +99,17 @@ class ZoneBuilder {
   std::shared_ptr<const ZoneSnapshot> snapshot_ = catalog_.snapshot();  // shown last
   std::size_t shown_names_ = 0;
   std::size_t shown_records_ = 0;
-  prometheus::Family<prometheus::Counter>& problems_;
-  prometheus::Gauge& names_;
-  prometheus::Gauge& records_;
-  prometheus::Gauge& serial_;
-  prometheus::Gauge& queued_;
+  prometheus::Registry& registry_;
+  metrics::CounterFamily& problems_ = metrics::counter_family(
+      registry_, "muster_dns_problems_total",
+      "Problems that caused DNS records to be omitted or truncated, by kind");
+  prometheus::Gauge& names_ = metrics::gauge(registry_, "muster_dns_names", "DNS names served");
+  prometheus::Gauge& records_ =
+      metrics::gauge(registry_, "muster_dns_records", "DNS records served");
+  prometheus::Gauge& serial_ =
+      metrics::gauge(registry_, "muster_dns_serial", "SOA serial number of the zones");
+  prometheus::Gauge& queued_ = metrics::gauge(registry_, "muster_dns_queued_changes",
+                                              "Cluster changes not yet applied to DNS");
   boost::asio::steady_timer flush_timer_;  // for the batch behind a change that went at once
   bool flushing_ = false;
   const TimePoint begun_ = Clock::now();

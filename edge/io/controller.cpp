@@ -21,7 +21,6 @@
 #include "edge/io/addition_files.hpp"
 #include "edge/io/haproxy_client.hpp"
 #include "edge/io/validate_config.hpp"
-#include "metrics/instruments.hpp"
 
 namespace muster::edge {
 namespace {
@@ -123,11 +122,7 @@ Edge::Controller::Controller(asio::any_io_executor control, asio::thread_pool& d
       timer_{control_},
       directory_{std::make_shared<ConfigDirectory>(options_.settings.directory)},
       start_watch_{options_.settings.directory},
-      up_{metrics::gauge(registry, "muster_edge_up", "1 if HAProxy responds on its stats socket")},
-      commands_{metrics::counter(registry, "muster_edge_commands_total",
-                                 "Runtime API commands sent to HAProxy")},
-      reloads_{metrics::counter_family(registry, "muster_edge_reloads_total",
-                                       "HAProxy reloads, by reason")} {}
+      registry_{registry} {}
 
 Edge::Controller::~Controller() {
   worker_.join();

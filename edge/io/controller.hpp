@@ -8,8 +8,6 @@
 #include <vector>
 
 #include <boost/asio/steady_timer.hpp>
-#include <prometheus/counter.h>
-#include <prometheus/gauge.h>
 
 #include "base/io/backend_prober.hpp"
 #include "base/io/log_once.hpp"
@@ -22,6 +20,7 @@
 #include "edge/io/edge.hpp"
 #include "edge/io/port_checker.hpp"
 #include "edge/io/start_watch.hpp"
+#include "metrics/instruments.hpp"
 
 namespace muster::edge {
 
@@ -145,9 +144,13 @@ class Edge::Controller {
   Status status_;
   PortChecker ports_{{options_.settings, apps_, proxy_, recovery_.search(), status_}};
   LogOnce log_once_;
-  prometheus::Gauge& up_;
-  prometheus::Counter& commands_;
-  prometheus::Family<prometheus::Counter>& reloads_;
+  prometheus::Registry& registry_;
+  prometheus::Gauge& up_ =
+      metrics::gauge(registry_, "muster_edge_up", "1 if HAProxy responds on its stats socket");
+  prometheus::Counter& commands_ = metrics::counter(registry_, "muster_edge_commands_total",
+                                                    "Runtime API commands sent to HAProxy");
+  metrics::CounterFamily& reloads_ =
+      metrics::counter_family(registry_, "muster_edge_reloads_total", "HAProxy reloads, by reason");
 };
 
 }  // namespace muster::edge

@@ -5,27 +5,20 @@
 namespace muster::gossip {
 namespace {
 
-prometheus::Histogram& histogram(prometheus::Registry& registry, const char* name,
-                                 const char* help) {
-  // From a good switch to the silence that raises an alert, and beyond it.
-  const prometheus::Histogram::BucketBoundaries seconds{
-      0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5};
-  return metrics::histogram(registry, name, help, seconds);
-}
-
 double seconds(std::chrono::nanoseconds duration) {
   return std::chrono::duration<double>(duration).count();
 }
 
 }  // namespace
 
-NodeMetrics::NodeMetrics(prometheus::Registry& registry)
-    : registry_{registry},
-      echo_{histogram(registry, "muster_gossip_round_trip_seconds",
-                      "Round-trip time to monitored nodes, sampled every five seconds.")},
-      repair_{histogram(
-          registry, "muster_gossip_disagreement_seconds",
-          "Time that this node and its peers took to converge after their state differed.")} {}
+NodeMetrics::NodeMetrics(prometheus::Registry& registry) : registry_{registry} {}
+
+prometheus::Histogram& NodeMetrics::latency_histogram(const char* name, const char* help) {
+  // From a good switch to the silence that raises an alert, and beyond it.
+  const prometheus::Histogram::BucketBoundaries buckets{
+      0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5};
+  return metrics::histogram(registry_, name, help, buckets);
+}
 
 void NodeMetrics::observe_echo(std::chrono::nanoseconds took) {
   echo_.Observe(seconds(took));

@@ -27,13 +27,18 @@ class NodeMetrics {
   void update(const Gossip& core, const NodeStats& stats, std::uint64_t refused_writes);
 
  private:
+  prometheus::Histogram& latency_histogram(const char* name, const char* help);
   void gauge(const char* name, const char* help, double value);
   void counter(const char* name, const char* help, const char* label, const std::string& kind,
                std::uint64_t value);
 
   prometheus::Registry& registry_;
-  prometheus::Histogram& echo_;
-  prometheus::Histogram& repair_;
+  prometheus::Histogram& echo_ =
+      latency_histogram("muster_gossip_round_trip_seconds",
+                        "Round-trip time to monitored nodes, sampled every five seconds.");
+  prometheus::Histogram& repair_ = latency_histogram(
+      "muster_gossip_disagreement_seconds",
+      "Time that this node and its peers took to converge after their state differed.");
   std::map<std::string, std::uint64_t> exported_;
 };
 

@@ -3,12 +3,8 @@
 #include <map>
 #include <string>
 
-#include <prometheus/counter.h>
-#include <prometheus/family.h>
-#include <prometheus/gauge.h>
-#include <prometheus/registry.h>
-
 #include "base/io/http/ask_metrics.hpp"
+#include "metrics/instruments.hpp"
 
 namespace muster::marathon {
 
@@ -23,16 +19,28 @@ class ClientMetrics : public http::AskMetrics {
   void record_response_time();
 
  private:
-  prometheus::Family<prometheus::Counter>& requests_;
-  prometheus::Family<prometheus::Counter>& events_;
+  prometheus::Registry& registry_;
+  metrics::CounterFamily& requests_ = metrics::counter_family(
+      registry_, "muster_marathon_requests_total", "Requests to Marathon, by result");
+  metrics::CounterFamily& events_ = metrics::counter_family(
+      registry_, "muster_marathon_events_total", "Events from Marathon, by type");
   std::map<std::string, prometheus::Counter*> event_counters_;  // by event type
-  prometheus::Gauge& last_answer_;
+  prometheus::Gauge& last_answer_ =
+      metrics::gauge(registry_, "muster_marathon_last_answer_timestamp_seconds",
+                     "Unix time of the last response from Marathon, with any status");
 
  public:
-  prometheus::Gauge& answering;
-  prometheus::Gauge& apps;
-  prometheus::Gauge& checked;
-  prometheus::Gauge& polling;
+  prometheus::Gauge& answering =
+      metrics::gauge(registry_, "muster_marathon_answering",
+                     "1 while this node queries Marathon and Marathon responds");
+  prometheus::Gauge& apps = metrics::gauge(registry_, "muster_marathon_apps",
+                                           "Apps in the Marathon instances that this node queries");
+  prometheus::Gauge& checked =
+      metrics::gauge(registry_, "muster_marathon_checked_tasks",
+                     "Tasks with a Marathon health check result on this node");
+  prometheus::Gauge& polling =
+      metrics::gauge(registry_, "muster_marathon_polling",
+                     "1 while this node polls Marathon because its event stream is unusable");
 };
 
 }  // namespace muster::marathon

@@ -56,24 +56,24 @@ class Metrics : public AskMetrics {
                     .log = "Mesos agent",
                     .problems = "muster_mesos_agent_problems_total",
                     .expiry = "muster_mesos_agent_certificate_expiry_timestamp_seconds"}},
-        polls_{metrics::counter_family(registry, "muster_mesos_agent_polls_total",
-                                       "Polls of the local Mesos agent, by result")},
-        tasks{
-            metrics::gauge(registry, "muster_mesos_agent_tasks", "Tasks on the local Mesos agent")},
-        answering{metrics::gauge(registry, "muster_mesos_agent_answering",
-                                 "1 if the last poll of the local Mesos agent succeeded")},
-        last_answer{metrics::gauge(registry, "muster_mesos_agent_last_answer_timestamp_seconds",
-                                   "Unix time of the last response from the local Mesos agent")} {}
+        registry_{registry} {}
 
   void count_poll(const char* result) { polls_.Add({{"result", result}}).Increment(); }
 
  private:
-  prometheus::Family<prometheus::Counter>& polls_;
+  prometheus::Registry& registry_;
+  metrics::CounterFamily& polls_ = metrics::counter_family(
+      registry_, "muster_mesos_agent_polls_total", "Polls of the local Mesos agent, by result");
 
  public:
-  prometheus::Gauge& tasks;
-  prometheus::Gauge& answering;
-  prometheus::Gauge& last_answer;
+  prometheus::Gauge& tasks =
+      metrics::gauge(registry_, "muster_mesos_agent_tasks", "Tasks on the local Mesos agent");
+  prometheus::Gauge& answering =
+      metrics::gauge(registry_, "muster_mesos_agent_answering",
+                     "1 if the last poll of the local Mesos agent succeeded");
+  prometheus::Gauge& last_answer =
+      metrics::gauge(registry_, "muster_mesos_agent_last_answer_timestamp_seconds",
+                     "Unix time of the last response from the local Mesos agent");
 };
 
 }  // namespace
