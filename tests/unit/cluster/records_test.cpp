@@ -401,3 +401,23 @@ TEST_CASE("a record with octets changed never reads as more than its bounds") {
 }
 
 TEST_SUITE_END();
+
+// One field list drives both directions, so a round trip cannot detect a changed field number.
+TEST_CASE("the small records keep their encoding") {
+  const auto check = [](const Bytes& bytes, std::string_view expected) {
+    CHECK(hex(bytes) == hex(from_hex(expected)));
+  };
+  check(*encode(CompleteRecord{0, 2}), "01 0108 0000000000000000 0208 0000000000000002");
+  check(*encode(SpeakerRecord{"n", true}), "01 01016e 020101");
+  check(*encode(WatcherRecord{"n", 0}), "01 01016e 0208 0000000000000000");
+  check(*encode(CheckedTask{key("t"), Health::unchecked, 0, "c"}),
+        "01 010100 0208 0000000000000000 030163");
+  check(*encode(MarathonApp{"/a", {port(80)}, {{"a", "b"}}}), "01 01020050 0206 010161 020162");
+  check(*encode(MarathonAppStatus{"/a", 0, false}), "01 0108 0000000000000000 020100");
+  check(*encode(ConnectionRecord{{"n", 0}, {false, "r"}}),
+        "01 01016e 0208 0000000000000000 030100 040172");
+  check(*encode(SubnetRecord{ip("10.0.0.1"), 0, 3, 4}),
+        "01 01040a000001 0208 0000000000000000 0308 0000000000000003 0408 0000000000000004");
+  check(encode(InstanceRecord{true, 2, true}), "01 010101 0208 0000000000000002 030101");
+  check(encode(DrainRecord{0, true}), "01 0108 0000000000000000 020101");
+}
