@@ -31,13 +31,13 @@ int rank_of(const api::Diagnosis& finding) {
 }
 
 /// Every node with an instance reports its own denials. Returns one row for each flow.
-std::vector<api::PolicyDenial> merge_denials(const std::vector<AppFacts::Part>& parts) {
+std::vector<api::PolicyDenial> merge_denials(const std::vector<DiagnosisInput::Part>& parts) {
   const auto flow_of = [](const api::PolicyDenial& row) {
     return std::tie(row.from, row.source, row.to, row.port, row.protocol, row.enforced, row.kind);
   };
   std::map<std::invoke_result_t<decltype(flow_of), const api::PolicyDenial&>, std::size_t> indexes;
   std::vector<api::PolicyDenial> merged;
-  for (const AppFacts::Part& part : parts) {
+  for (const DiagnosisInput::Part& part : parts) {
     for (const api::PolicyDenial& row : part.facts.denied) {
       const auto [entry, is_new] = indexes.try_emplace(flow_of(row), merged.size());
       if (is_new) {
@@ -54,17 +54,17 @@ std::vector<api::PolicyDenial> merge_denials(const std::vector<AppFacts::Part>& 
 
 class AppDiagnosis {
  public:
-  explicit AppDiagnosis(const AppFacts& facts)
-      : facts_{facts}, app_{.app = facts.id, .health = facts.health} {}
+  explicit AppDiagnosis(const DiagnosisInput& input)
+      : input_{input}, app_{.app = input.id, .health = input.health} {}
 
   /// The order of the calls is the order of findings that are equally serious.
   api::App run() {
-    for (const api::Diagnosis& problem : facts_.node.problems) add(problem);
-    for (const AppFacts::Part& part : facts_.parts) {
+    for (const api::Diagnosis& problem : input_.node.problems) add(problem);
+    for (const DiagnosisInput::Part& part : input_.parts) {
       for (const api::Diagnosis& label : part.facts.labels) add(label);
     }
     // The other findings replace a verdict with the same reason, because they name the instances.
-    const std::string& reason = facts_.health.status.reason;
+    const std::string& reason = input_.health.status.reason;
     if (group_of(parse_reason(reason)) == ReasonGroup::missing_tasks) add_health();
     add_vips();
     add_routes();
@@ -72,12 +72,12 @@ class AppDiagnosis {
     check_edge_group();
     add_policy();
     add_health();
-    if (facts_.health.since_seconds && facts_.node.problems.empty()) {
+    if (input_.health.since_seconds && input_.node.problems.empty()) {
       std::ranges::stable_partition(app_.findings,
                                     [&](const auto& one) { return one.reason == reason; });
     }
-    app_.labels = describe_labels(facts_.tasks);
-    if (facts_.naming) app_.names = describe_names(facts_.tasks, *facts_.naming, facts_.domain);
+    app_.labels = describe_labels(input_.tasks);
+    if (input_.naming) app_.names = describe_names(input_.tasks, *input_.naming, input_.domain);
     std::ranges::stable_sort(app_.findings, {}, rank_of);
     if (!app_.findings.empty()) app_.status = app_.findings.front();
     return std::move(app_);
@@ -99,20 +99,20 @@ class AppDiagnosis {
 
   /// Adds the app's verdict, unless the node's state may be outdated.
   void add_health() {
-    if (facts_.health.since_seconds && facts_.node.problems.empty()) add_once(facts_.health.status);
+    if (input_.health.since_seconds && input_.node.problems.empty()) add_once(input_.health.status);
   }
 
   void add_vips() {
-    for (const AppFacts::KnownVip& vip : facts_.vips) {
+    for (const DiagnosisInput::KnownVip& vip : input_.vips) {
       api::VipReport& report =
-          app_.vips.emplace_back(diagnose_vip(vip.status, vip.tasks, facts_.node));
+          app_.vips.emplace_back(diagnose_vip(vip.status, vip.tasks, input_.node));
       add_once(with_subject("VIP " + report.label, report.status));
       for (const api::BackendState& row : report.backends) {
         if (row.reason != "ok") failing_backends_.try_emplace(row.task, row);
       }
     }
-    for (const auto& [label, reason] : facts_.rejected_vips) {
-      add(facts_.balances ? diagnosis(Severity::failed, Reason::vip_rejected,
+    for (const auto& [label, reason] : input_.rejected_vips) {
+      add(input_.balances ? diagnosis(Severity::failed, Reason::vip_rejected,
                                       "VIP " + label + " is ignored: " + reason)
                           : diagnosis(Severity::inactive, Reason::lb_disabled,
                                       "load balancing is off on this node"));
@@ -120,7 +120,7 @@ class AppDiagnosis {
   }
 
   void add_routes() {
-    for (const AppFacts::Part& part : facts_.parts) {
+    for (const DiagnosisInput::Part& part : input_.parts) {
       for (const api::AppRoute& route : part.facts.routes) {
         auto same = std::ranges::find_if(app_.routes, [&route](const api::AppRoute& other) {
           return other.routes == route.routes && other.status == route.status;
@@ -145,12 +145,12 @@ class AppDiagnosis {
     api::AppInstance instance{.task = task.id.str(),
                               .node = join(to_strings(task.agent_addresses)),
                               .endpoints = {},
-                              .reason = std::string{to_string(facts_.node.reason_of(task))},
-                              .why = facts_.node.condition_of(task)};
+                              .reason = std::string{to_string(input_.node.reason_of(task))},
+                              .why = input_.node.condition_of(task)};
     for (const TaskPort& port : task.ports) {
       for (const Endpoint& endpoint : port.endpoints) {
         instance.endpoints.push_back(to_string(endpoint));
-        const Reason probed = facts_.node.probe_reason(endpoint);
+        const Reason probed = input_.node.probe_reason(endpoint);
         if (instance.reason != "ok" || probed == Reason::ok) continue;
         instance.reason = to_string(probed);
         instance.why += describe_connection_failure(probed);
@@ -166,7 +166,7 @@ class AppDiagnosis {
 
   void add_instances() {
     InstanceTally tally;
-    for (const auto& task : facts_.tasks) {
+    for (const auto& task : input_.tasks) {
       const api::AppInstance& instance = app_.instances.emplace_back(describe_instance(*task));
       const Reason reason = parse_reason(instance.reason);
       tally.add(reason, "on " + instance.node, reason == Reason::agent_unreachable);
@@ -175,13 +175,13 @@ class AppDiagnosis {
     app_.total = tally.total();
     std::ranges::stable_sort(app_.instances, {}, &api::AppInstance::usable);
     if (app_.instances.size() > kMaxInstances) app_.instances.resize(kMaxInstances);
-    if (facts_.is_suspended && facts_.tasks.empty()) {
+    if (input_.is_suspended && input_.tasks.empty()) {
       add_once(diagnosis(Severity::inactive, Reason::suspended, "the app has no instances"));
-    } else if (facts_.tasks.empty() && facts_.health.status.reason == "starting") {
-      add_once(facts_.health.status);
-    } else if (!facts_.tasks.empty() || !blame_outdated_state()) {
+    } else if (input_.tasks.empty() && input_.health.status.reason == "starting") {
+      add_once(input_.health.status);
+    } else if (!input_.tasks.empty() || !blame_outdated_state()) {
       api::Diagnosis verdict = tally.verdict("instance");
-      facts_.node.add_inspection(facts_.node.inspected_endpoint, verdict);
+      input_.node.add_inspection(input_.node.inspected_endpoint, verdict);
       add_once(verdict);
     }
   }
@@ -191,8 +191,8 @@ class AppDiagnosis {
   bool blame_outdated_state() {
     // The node's other problems affect only the kernel, and are failures already.
     const auto problem =
-        std::ranges::find(facts_.node.problems, "degraded", &api::Diagnosis::state);
-    if (problem == facts_.node.problems.end()) return false;
+        std::ranges::find(input_.node.problems, "degraded", &api::Diagnosis::state);
+    if (problem == input_.node.problems.end()) return false;
     api::Diagnosis& finding = *std::ranges::find(app_.findings, *problem);
     finding.state = "failed";
     finding.cause = "no task is known, but this node's state may be outdated: " + finding.cause;
@@ -201,14 +201,14 @@ class AppDiagnosis {
 
   void check_edge_group() {
     std::set<std::string> served;
-    for (const AppFacts::Part& part : facts_.parts) {
+    for (const DiagnosisInput::Part& part : input_.parts) {
       served.insert(part.facts.edge_groups.begin(), part.facts.edge_groups.end());
     }
-    if (app_.routes.empty()) add(diagnose_edge_group(facts_.tasks, served));
+    if (app_.routes.empty()) add(diagnose_edge_group(input_.tasks, served));
   }
 
   void add_policy() {
-    for (const AppFacts::Part& part : facts_.parts) {
+    for (const DiagnosisInput::Part& part : input_.parts) {
       for (const api::PolicyApp& row : part.facts.policy) {
         const auto same = std::ranges::find_if(app_.policy, [&row](const api::PolicyApp& other) {
           return other.group == row.group && other.allow == row.allow &&
@@ -221,7 +221,7 @@ class AppDiagnosis {
         }
       }
     }
-    app_.denied = merge_denials(facts_.parts);
+    app_.denied = merge_denials(input_.parts);
     std::ranges::stable_sort(app_.denied, {}, &api::PolicyDenial::last_seconds);
     if (app_.denied.size() > kMaxInstances) app_.denied.resize(kMaxInstances);
     std::set<std::string> flows;
@@ -237,15 +237,15 @@ class AppDiagnosis {
             some_of(std::vector<std::string>{flows.begin(), flows.end()}, kMaxNamedNodes)));
   }
 
-  const AppFacts& facts_;
+  const DiagnosisInput& input_;
   api::App app_;
   std::map<std::string, api::BackendState> failing_backends_;  // by task ID
 };
 
 }  // namespace
 
-api::App diagnose_app(const AppFacts& facts) {
-  return AppDiagnosis{facts}.run();
+api::App diagnose_app(const DiagnosisInput& input) {
+  return AppDiagnosis{input}.run();
 }
 
 api::Diagnosis diagnose_label(const mesos::LabelErrors::Error& error) {

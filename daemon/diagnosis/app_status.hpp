@@ -12,7 +12,8 @@
 // The status of an app, as a pure function.
 namespace muster::daemon {
 
-struct AppFacts {
+/// Everything that one request has collected about an app or its VIPs.
+struct DiagnosisInput {
   struct KnownVip {
     lb::Balancer::VipStatus status;
     TaskList tasks;  // of all apps that declare the VIP
@@ -30,12 +31,12 @@ struct AppFacts {
   std::map<std::string, std::string> rejected_vips = {};  // the reason, by vip_label()
   std::optional<dns::Naming> naming = {};                 // empty if DNS is disabled
   std::string domain = {};
-  NodeFacts node = {};
+  NodeFindings node = {};
   std::vector<Part> parts = {};
   api::AppHealth health = {};
 };
 
-api::App diagnose_app(const AppFacts& facts);
+api::App diagnose_app(const DiagnosisInput& input);
 
 /// Returns the verdict on a label that the Mesos parser has ignored.
 api::Diagnosis diagnose_label(const mesos::LabelErrors::Error& error);

@@ -59,13 +59,13 @@ void add_policy_of_app(const api::Policy& policy, const std::string& name, api::
 }
 
 /// Replaces the app names in the denials with app IDs.
-void use_app_ids(std::vector<AppFacts::Part>& parts, const api::Apps& apps) {
+void use_app_ids(std::vector<DiagnosisInput::Part>& parts, const api::Apps& apps) {
   std::map<std::string, std::string> ids;
   for (const api::AppSummary& app : apps) {
     const auto [entry, is_new] = ids.emplace(app.name, app.id);
     if (!is_new) entry->second = app.name;  // the name is ambiguous
   }
-  for (AppFacts::Part& part : parts) {
+  for (DiagnosisInput::Part& part : parts) {
     for (api::PolicyDenial& denial : part.facts.denied) {
       for (std::string* name : {&denial.from, &denial.to}) {
         if (const auto id = ids.find(*name); id != ids.end()) *name = id->second;
@@ -74,7 +74,7 @@ void use_app_ids(std::vector<AppFacts::Part>& parts, const api::Apps& apps) {
   }
 }
 
-void add_probe_targets(const AppFacts::KnownVip& vip, EndpointProbes::Targets& targets) {
+void add_probe_targets(const DiagnosisInput::KnownVip& vip, EndpointProbes::Targets& targets) {
   if (vip.status.vip.protocol != Protocol::tcp) return;
   // A static backend has no labels, but may be a protected container.
   const bool is_protected = std::ranges::any_of(vip.tasks, [](const auto& task) {
@@ -86,14 +86,14 @@ void add_probe_targets(const AppFacts::KnownVip& vip, EndpointProbes::Targets& t
 }
 
 /// Another node's response cannot make this node connect to anything but the app's own tasks.
-void add_route_targets(const AppFacts& facts, EndpointProbes::Targets& targets) {
+void add_route_targets(const DiagnosisInput& input, EndpointProbes::Targets& targets) {
   std::set<std::string> routed;
-  for (const AppFacts::Part& part : facts.parts) {
+  for (const DiagnosisInput::Part& part : input.parts) {
     for (const api::AppRoute& route : part.facts.routes) {
       routed.insert(route.endpoints.begin(), route.endpoints.end());
     }
   }
-  for (const auto& task : facts.tasks) {
+  for (const auto& task : input.tasks) {
     for (const TaskPort& port : task->ports) {
       for (const Endpoint& endpoint : port.endpoints) {
         if (!routed.contains(to_string(endpoint))) continue;
@@ -111,7 +111,7 @@ struct HostPort {
 
 /// Returns a port whose probe has failed. Otherwise, returns a UDP port, which has no probe, or a
 /// port that has passed its probe, as that of a frozen process does.
-std::optional<HostPort> choose_port_to_inspect(const TaskList& tasks, const NodeFacts& node) {
+std::optional<HostPort> choose_port_to_inspect(const TaskList& tasks, const NodeFindings& node) {
   std::optional<HostPort> chosen;
   for (const auto& task : tasks) {
     for (const TaskPort& port : task->ports) {
@@ -131,7 +131,7 @@ std::optional<HostPort> choose_port_to_inspect(const TaskList& tasks, const Node
 }
 
 HttpResponse planned_vips_response(const ClusterDelta& cluster, const VipFilter& filter,
-                                   const NodeFacts& node) {
+                                   const NodeFindings& node) {
   api::VipReports reports;
   for (const lb::Balancer::VipStatus& vip : plan_local_vips(cluster)) {
     if (!filter.matches(vip)) continue;
@@ -187,28 +187,29 @@ void DiagnosisModule::add_status(api::Status& status, TimePoint /*now*/) const {
 
 // ---- Facts ----
 
-NodeFacts DiagnosisModule::node_facts() const {
-  NodeFacts facts{.check_results = modules_.scheduler.health_reasons(),
-                  .canceled_tasks = modules_.scheduler.canceled_tasks()};
+NodeFindings DiagnosisModule::node_findings() const {
+  NodeFindings findings{.check_results = modules_.scheduler.health_reasons(),
+                        .canceled_tasks = modules_.scheduler.canceled_tasks()};
   for (const HealthTracker::Problem& problem : modules_.health.tracker().problems()) {
     if (std::ranges::count(kStateProblems, problem.kind) == 0) continue;
     const bool has_failed = problem.kind == "kernel" ||
                             (problem.kind == "self_test" && modules_.self_test.host_vips_fail());
     if (problem.kind == "self_test" && !has_failed) continue;
-    facts.problems.push_back({.state = has_failed ? "failed" : "degraded",
-                              .reason = std::string{problem.kind},
-                              .cause = problem.text,
-                              .next_step = "Fix this node's problem " + std::string{problem.kind} +
-                                           " first; see `muster status` and the runbook"});
+    findings.problems.push_back({.state = has_failed ? "failed" : "degraded",
+                                 .reason = std::string{problem.kind},
+                                 .cause = problem.text,
+                                 .next_step = "Fix this node's problem " +
+                                              std::string{problem.kind} +
+                                              " first; see `muster status` and the runbook"});
   }
-  std::ranges::stable_partition(facts.problems, &api::Diagnosis::has_failed);
-  return facts;
+  std::ranges::stable_partition(findings.problems, &api::Diagnosis::has_failed);
+  return findings;
 }
 
 /// `statuses` must come from the running balancer.
-std::vector<AppFacts::KnownVip> DiagnosisModule::with_tasks(
+std::vector<DiagnosisInput::KnownVip> DiagnosisModule::with_tasks(
     std::vector<lb::Balancer::VipStatus> statuses) const {
-  std::vector<AppFacts::KnownVip> vips;
+  std::vector<DiagnosisInput::KnownVip> vips;
   const lb::Balancer* const balancer = modules_.lb.running_balancer();
   for (lb::Balancer::VipStatus& status : statuses) {
     TaskList tasks;
@@ -220,10 +221,10 @@ std::vector<AppFacts::KnownVip> DiagnosisModule::with_tasks(
   return vips;
 }
 
-void DiagnosisModule::add_vips(AppFacts& facts) const {
+void DiagnosisModule::add_vips(DiagnosisInput& input) const {
   std::map<std::string, VipLabel> declared;
   std::set<std::string> with_endpoint;
-  for (const auto& task : facts.tasks) {
+  for (const auto& task : input.tasks) {
     for (const TaskPort& port : task->ports) {
       for (const VipLabel& label : port.vips) {
         const std::string& text = declared.emplace(vip_label(label), label).first->first;
@@ -233,47 +234,47 @@ void DiagnosisModule::add_vips(AppFacts& facts) const {
   }
   if (declared.empty()) return;
   const lb::Balancer* const balancer = modules_.lb.running_balancer();
-  facts.balances = balancer != nullptr;
-  if (facts.balances) {
+  input.balances = balancer != nullptr;
+  if (input.balances) {
     const auto labels = convert_all(declared, [](const auto& entry) { return entry.second; });
     auto statuses = balancer->vips_of(labels);
     // A name's former address may now belong to another name.
     std::erase_if(statuses, [&](const auto& vip) { return !declared.contains(vip_label(vip)); });
-    facts.vips = with_tasks(std::move(statuses));
+    input.vips = with_tasks(std::move(statuses));
   }
-  for (const AppFacts::KnownVip& vip : facts.vips) with_endpoint.erase(vip_label(vip.status));
+  for (const DiagnosisInput::KnownVip& vip : input.vips) with_endpoint.erase(vip_label(vip.status));
   for (const std::string& text : with_endpoint) {
-    const std::string reason{facts.balances ? balancer->table().whose(declared.at(text)) : ""};
-    facts.rejected_vips.emplace(
+    const std::string reason{input.balances ? balancer->table().whose(declared.at(text)) : ""};
+    input.rejected_vips.emplace(
         text, reason.empty() ? "it has no address yet, or a limit is reached" : reason);
   }
 }
 
 /// Returns nothing if neither Mesos nor the scheduler knows the app.
-std::optional<AppFacts> DiagnosisModule::local_facts(const std::string& name) const {
+std::optional<DiagnosisInput> DiagnosisModule::local_input(const std::string& name) const {
   const cluster::Table& view = modules_.state.view();
-  AppFacts facts{
+  DiagnosisInput input{
       .id = name.starts_with('/') ? name : '/' + name,
       .tasks = tasks_of_app(modules_.state.task_index(), modules_.scheduler.parse_app(name))};
-  if (facts.tasks.empty()) {
-    const api::AppHealth health = modules_.apps.health_of(facts.id, modules_.apps.known_facts());
+  if (input.tasks.empty()) {
+    const api::AppHealth health = modules_.apps.health_of(input.id, modules_.apps.known_facts());
     bool is_known = health.since_seconds || health.wanted > 0;
     for (const auto& entry : view.frameworks()) {
-      facts.is_suspended |= modules_.scheduler.is_suspended(entry.first, facts.id);
-      is_known |= modules_.scheduler.find_app(entry.first, facts.id) != nullptr;
+      input.is_suspended |= modules_.scheduler.is_suspended(entry.first, input.id);
+      is_known |= modules_.scheduler.find_app(entry.first, input.id) != nullptr;
     }
-    if (!is_known && !facts.is_suspended) return std::nullopt;
+    if (!is_known && !input.is_suspended) return std::nullopt;
   } else {
-    const std::string first = app_id_of(*facts.tasks.front());
+    const std::string first = app_id_of(*input.tasks.front());
     const auto is_same_app = [&first](const auto& task) { return app_id_of(*task) == first; };
-    if (std::ranges::all_of(facts.tasks, is_same_app)) facts.id = first;  // unlike a pod
+    if (std::ranges::all_of(input.tasks, is_same_app)) input.id = first;  // unlike a pod
   }
-  add_vips(facts);
+  add_vips(input);
   const Config& config = modules_.runtime.config;
-  if (config.dns.enabled) facts.naming = config.dns.naming;
-  facts.domain = config.dns.domain;
-  facts.node = node_facts();
-  return facts;
+  if (config.dns.enabled) input.naming = config.dns.naming;
+  input.domain = config.dns.domain;
+  input.node = node_findings();
+  return input;
 }
 
 /// Returns this node's response to a query for the app. `argument` is the app's ID, a newline and
@@ -322,9 +323,9 @@ void DiagnosisModule::inspect_port(const std::string& argument,
              [endpoint = *port, source = *client, respond,
               protocol = words.back() == "udp" ? Protocol::udp : Protocol::tcp,
               is_inspecting = is_inspecting_, control = modules_.runtime.control()] {
-               const auto facts = read_port_facts(endpoint, protocol, source);
+               const auto state = read_port_state(endpoint, protocol, source);
                const api::Diagnosis found =
-                   facts ? explain_port(endpoint, protocol, *facts) : api::Diagnosis{};
+                   state ? explain_port(endpoint, protocol, *state) : api::Diagnosis{};
                asio::post(control,
                           [respond, is_inspecting, text = json::serialize(api::to_json(found))] {
                             *is_inspecting = false;
@@ -334,11 +335,11 @@ void DiagnosisModule::inspect_port(const std::string& argument,
 }
 
 asio::awaitable<void> DiagnosisModule::probe_and_inspect(EndpointProbes::Targets targets,
-                                                         AppFacts* facts) {
-  NodeFacts& node = facts->node;
+                                                         DiagnosisInput* input) {
+  NodeFindings& node = input->node;
   node.probes = co_await probes_.run(std::move(targets), kFullProbeTimeout);
-  TaskList tasks = facts->tasks;
-  for (const AppFacts::KnownVip& vip : facts->vips) {
+  TaskList tasks = input->tasks;
+  for (const DiagnosisInput::KnownVip& vip : input->vips) {
     tasks.insert(tasks.end(), vip.tasks.begin(), vip.tasks.end());
   }
   const auto port = choose_port_to_inspect(tasks, node);
@@ -385,31 +386,31 @@ Reply DiagnosisModule::app_reply(const Request& request) {
   if (AppName{name}.prefix().empty() || name.size() > kMaxAppIdBytes) {
     return text_reply(400, "app: expected an app, like ?app=/shop/api");
   }
-  auto facts = local_facts(name);
-  if (!facts) {
+  auto input = local_input(name);
+  if (!input) {
     return {[name, apps = modules_.apps.list({})] {
               return text_response(describe_unknown_app(name, apps) + '\n', 404);
             },
             Cost::listing};
   }
   return metrics::work_after(
-      [this, known = std::move(*facts), probe = request.text("probe") == "true"] {
+      [this, known = std::move(*input), probe = request.text("probe") == "true"] {
         return complete_app(known, probe);
       });
 }
 
-asio::awaitable<Reply> DiagnosisModule::complete_app(AppFacts facts, bool probe) {
-  const std::string name = facts.tasks.empty() ? "" : app_name_of(*facts.tasks.front());
+asio::awaitable<Reply> DiagnosisModule::complete_app(DiagnosisInput input, bool probe) {
+  const std::string name = input.tasks.empty() ? "" : app_name_of(*input.tasks.front());
   ClusterQueries::Query query{
       .topic = kAppTopic,
-      .argument = facts.id.substr(0, kMaxAppIdBytes) + '\n' + name.substr(0, kMaxAppIdBytes)};
+      .argument = input.id.substr(0, kMaxAppIdBytes) + '\n' + name.substr(0, kMaxAppIdBytes)};
   const ClusterQueries::Responses responses =
       co_await modules_.gossip.queries().run(std::move(query));
   std::vector<api::UnreachableNode> unheard;
   for (const NodeResponse& response : *responses) {
     if (response.result == QueryResult::ok) {
       ErrorCode ignored;
-      facts.parts.push_back(
+      input.parts.push_back(
           {response.address, api::from_json<api::AppPart>(json::parse(response.text, ignored))});
     } else if (response.status != MemberStatus::left) {
       unheard.push_back({response.address, failure_reason(response)});
@@ -417,19 +418,19 @@ asio::awaitable<Reply> DiagnosisModule::complete_app(AppFacts facts, bool probe)
   }
   if (probe) {
     EndpointProbes::Targets targets;
-    for (const AppFacts::KnownVip& vip : facts.vips) add_probe_targets(vip, targets);
-    add_route_targets(facts, targets);
-    co_await probe_and_inspect(std::move(targets), &facts);
+    for (const DiagnosisInput::KnownVip& vip : input.vips) add_probe_targets(vip, targets);
+    add_route_targets(input, targets);
+    co_await probe_and_inspect(std::move(targets), &input);
   }
   const bool has_denials = std::ranges::any_of(
-      facts.parts, [](const AppFacts::Part& part) { return !part.facts.denied.empty(); });
-  if (has_denials) use_app_ids(facts.parts, modules_.apps.list({}));
+      input.parts, [](const DiagnosisInput::Part& part) { return !part.facts.denied.empty(); });
+  if (has_denials) use_app_ids(input.parts, modules_.apps.list({}));
   AppMonitor::Facts seen;
-  for (const AppFacts::Part& part : facts.parts) {
+  for (const DiagnosisInput::Part& part : input.parts) {
     append_facts(part.facts.facts, Clock::now(), seen);
   }
-  facts.health = modules_.apps.health_of(facts.id, seen);
-  auto build = [all = std::move(facts), unheard] {
+  input.health = modules_.apps.health_of(input.id, seen);
+  auto build = [all = std::move(input), unheard] {
     api::App app = diagnose_app(all);
     app.unheard = unheard;
     return json_response(app);
@@ -441,29 +442,30 @@ Reply DiagnosisModule::vips_reply(const Request& request) {
   const VipFilter filter{request.text("vip"), modules_.state.view()};
   if (filter.empty()) return text_reply(400, "vip: expected a VIP, like ?vip=web.marathon:80");
   if (modules_.lb.balancer() == nullptr) {
-    return {[cluster = deferred_snapshot(modules_.state.view()), filter, node = node_facts()] {
+    return {[cluster = deferred_snapshot(modules_.state.view()), filter, node = node_findings()] {
               return planned_vips_response(cluster(), filter, node);
             },
             Cost::listing};
   }
-  AppFacts facts{.id = {}, .node = node_facts()};
+  DiagnosisInput input{.id = {}, .node = node_findings()};
   if (const lb::Balancer* const balancer = modules_.lb.running_balancer()) {
-    facts.vips = with_tasks(filter.select(*balancer));
+    input.vips = with_tasks(filter.select(*balancer));
   }
-  return metrics::work_after([this, facts, probe = request.text("probe") == "true"] {
-    return complete_vips(facts, probe);
+  return metrics::work_after([this, input, probe = request.text("probe") == "true"] {
+    return complete_vips(input, probe);
   });
 }
 
-asio::awaitable<Reply> DiagnosisModule::complete_vips(AppFacts facts, bool probe) {
+asio::awaitable<Reply> DiagnosisModule::complete_vips(DiagnosisInput input, bool probe) {
   if (probe) {
     EndpointProbes::Targets targets;
-    for (const AppFacts::KnownVip& vip : facts.vips) add_probe_targets(vip, targets);
-    co_await probe_and_inspect(std::move(targets), &facts);
+    for (const DiagnosisInput::KnownVip& vip : input.vips) add_probe_targets(vip, targets);
+    co_await probe_and_inspect(std::move(targets), &input);
   }
   const lb::Balancer* const balancer = modules_.lb.running_balancer();
-  auto build = [all = std::move(facts), recount = balancer ? balancer->recount() : nullptr] {
-    auto vips = convert_all(all.vips, [](const AppFacts::KnownVip& vip) { return vip.status; });
+  auto build = [all = std::move(input), recount = balancer ? balancer->recount() : nullptr] {
+    auto vips =
+        convert_all(all.vips, [](const DiagnosisInput::KnownVip& vip) { return vip.status; });
     if (recount) recount(vips);
     api::VipReports reports;
     reports.reserve(vips.size());
@@ -479,14 +481,14 @@ asio::awaitable<Reply> DiagnosisModule::complete_vips(AppFacts facts, bool probe
 
 /// Returns why this node cannot serve the VIPs of these tasks, or an empty string.
 std::string DiagnosisModule::serving_failure(const TaskList& tasks) const {
-  AppFacts facts{.id = {}, .tasks = tasks, .node = node_facts()};
-  if (!facts.node.problems.empty()) return "has a problem: " + facts.node.problems.front().cause;
-  add_vips(facts);
-  for (const auto& [label, reason] : facts.rejected_vips) {
-    if (facts.balances) return "ignores the VIP " + label + ": " + reason;
+  DiagnosisInput input{.id = {}, .tasks = tasks, .node = node_findings()};
+  if (!input.node.problems.empty()) return "has a problem: " + input.node.problems.front().cause;
+  add_vips(input);
+  for (const auto& [label, reason] : input.rejected_vips) {
+    if (input.balances) return "ignores the VIP " + label + ": " + reason;
   }
-  for (const AppFacts::KnownVip& vip : facts.vips) {
-    const api::VipReport report = diagnose_vip(vip.status, vip.tasks, facts.node);
+  for (const DiagnosisInput::KnownVip& vip : input.vips) {
+    const api::VipReport report = diagnose_vip(vip.status, vip.tasks, input.node);
     // Replaced tasks are not meant to serve, as after scaling an app to zero.
     if (!report.status.has_failed() || report.total == 0) continue;
     return "cannot serve " + report.label + ": " + report.status.cause;
@@ -496,12 +498,12 @@ std::string DiagnosisModule::serving_failure(const TaskList& tasks) const {
 
 /// Probes the tasks' backends. Returns a reason if one of them refuses connections.
 asio::awaitable<std::string> DiagnosisModule::refusal(TaskList tasks) {
-  AppFacts facts{.id = {}, .tasks = std::move(tasks)};
-  add_vips(facts);
+  DiagnosisInput input{.id = {}, .tasks = std::move(tasks)};
+  add_vips(input);
   EndpointProbes::Targets targets;
-  for (const AppFacts::KnownVip& vip : facts.vips) add_probe_targets(vip, targets);
-  facts.node.probes = co_await probes_.run(std::move(targets), kRefusalTimeout);
-  for (const api::AppInstance& instance : diagnose_app(facts).instances) {
+  for (const DiagnosisInput::KnownVip& vip : input.vips) add_probe_targets(vip, targets);
+  input.node.probes = co_await probes_.run(std::move(targets), kRefusalTimeout);
+  for (const api::AppInstance& instance : diagnose_app(input).instances) {
     if (parse_reason(instance.reason) == Reason::connection_refused) {
       co_return instance.task + " is " + instance.why;
     }

@@ -48,19 +48,20 @@ class DiagnosisModule final : public Module {
   void add_status(api::Status& status, TimePoint now) const override;
 
  private:
-  NodeFacts node_facts() const;
-  std::vector<AppFacts::KnownVip> with_tasks(std::vector<lb::Balancer::VipStatus> statuses) const;
-  void add_vips(AppFacts& facts) const;
-  std::optional<AppFacts> local_facts(const std::string& name) const;
+  NodeFindings node_findings() const;
+  std::vector<DiagnosisInput::KnownVip> with_tasks(
+      std::vector<lb::Balancer::VipStatus> statuses) const;
+  void add_vips(DiagnosisInput& input) const;
+  std::optional<DiagnosisInput> local_input(const std::string& name) const;
   std::string local_part(const std::string& argument) const;
 
   Reply app_reply(const Request& request);
   Reply vips_reply(const Request& request);
-  asio::awaitable<Reply> complete_app(AppFacts facts, bool probe);
-  asio::awaitable<Reply> complete_vips(AppFacts facts, bool probe);
+  asio::awaitable<Reply> complete_app(DiagnosisInput input, bool probe);
+  asio::awaitable<Reply> complete_vips(DiagnosisInput input, bool probe);
 
   /// Probes the targets, and asks the host of the first failing one for the cause.
-  asio::awaitable<void> probe_and_inspect(EndpointProbes::Targets targets, AppFacts* facts);
+  asio::awaitable<void> probe_and_inspect(EndpointProbes::Targets targets, DiagnosisInput* input);
   void inspect_port(const std::string& argument, const ClusterQueries::Respond& respond);
 
   std::string serving_failure(const TaskList& tasks) const;

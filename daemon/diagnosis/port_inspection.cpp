@@ -14,8 +14,8 @@
 namespace muster::daemon {
 namespace {
 
-void add_firewall_facts(const Endpoint& port, Protocol protocol, const IpAddress& client,
-                        PortFacts& facts) {
+void add_firewall_state(const Endpoint& port, Protocol protocol, const IpAddress& client,
+                        PortState& state) {
   const auto arrival = firewall::find_egress(client);
   if (!arrival || arrival->link == "lo" || client.family() != port.address.family()) return;
   auto ruleset = firewall::Ruleset::read();
@@ -29,7 +29,7 @@ void add_firewall_facts(const Endpoint& port, Protocol protocol, const IpAddress
   auto chains = ruleset->blocking_chains(packet, NF_INET_PRE_ROUTING);
   if (chains.empty()) chains = ruleset->blocking_chains(packet, NF_INET_LOCAL_IN);
   for (const firewall::ChainName& chain : chains) {
-    (chain.is_nat ? facts.translating_chain : facts.dropping_chain) = chain.to_string();
+    (chain.is_nat ? state.translating_chain : state.dropping_chain) = chain.to_string();
   }
 }
 
@@ -51,48 +51,48 @@ std::optional<std::uint32_t> read_listeners(Port port, std::vector<IpAddress>& a
 
 }  // namespace
 
-std::optional<PortFacts> read_port_facts(const Endpoint& port, Protocol protocol,
+std::optional<PortState> read_port_state(const Endpoint& port, Protocol protocol,
                                          const IpAddress& client) {
   constexpr Duration kAcceptTime{300};  // a working server accepts a connection much sooner
-  PortFacts facts;
-  const auto queued = read_listeners(port.port, facts.tcp_listeners);
+  PortState state;
+  const auto queued = read_listeners(port.port, state.tcp_listeners);
   if (!queued) return std::nullopt;
   if (*queued > 0) {
     std::this_thread::sleep_for(kAcceptTime);
-    const std::uint32_t later = read_listeners(port.port, facts.tcp_listeners).value_or(0);
-    if (later >= *queued) facts.unaccepted = later;
+    const std::uint32_t later = read_listeners(port.port, state.tcp_listeners).value_or(0);
+    if (later >= *queued) state.unaccepted = later;
   }
   // This needs the kernel module udp_diag. For TCP, the explanation is only less specific.
   const auto udp = diag::each_socket(IPPROTO_UDP, diag::kClosed, 0, [&](const auto& socket) {
-    if (socket.local.port == port.port) facts.udp_sockets.push_back(socket.local.address);
+    if (socket.local.port == port.port) state.udp_sockets.push_back(socket.local.address);
   });
   if (!udp && protocol == Protocol::udp) return std::nullopt;
-  add_firewall_facts(port, protocol, client, facts);
-  return facts;
+  add_firewall_state(port, protocol, client, state);
+  return state;
 }
 
-api::Diagnosis explain_port(const Endpoint& port, Protocol protocol, const PortFacts& facts) {
+api::Diagnosis explain_port(const Endpoint& port, Protocol protocol, const PortState& state) {
   const bool is_tcp = protocol == Protocol::tcp;
-  const std::vector<IpAddress>& sockets = is_tcp ? facts.tcp_listeners : facts.udp_sockets;
+  const std::vector<IpAddress>& sockets = is_tcp ? state.tcp_listeners : state.udp_sockets;
   const std::string host = port.address.to_string();
   const std::string number = std::to_string(port.port.number());
   const bool listens = std::ranges::any_of(sockets, [&port](const IpAddress& bound) {
     return bound == port.address ||
            (bound.is_unspecified() && (bound.is_v6() || port.address.is_v4()));
   });
-  if (is_tcp && facts.unaccepted > 0) {
+  if (is_tcp && state.unaccepted > 0) {
     return explanation("the process on " + host +
                            " is frozen or overloaded: its accept queue has " +
-                           plural(facts.unaccepted, "connection") + " and does not shrink",
+                           plural(state.unaccepted, "connection") + " and does not shrink",
                        "Restart the task, and give the app a health check that sends a request");
   }
-  if (!facts.dropping_chain.empty()) {
+  if (!state.dropping_chain.empty()) {
     return explanation(
-        "firewall chain " + facts.dropping_chain + " on " + host + " blocks port " + number,
+        "firewall chain " + state.dropping_chain + " on " + host + " blocks port " + number,
         "Allow the ports of Mesos tasks in that chain, for all nodes");
   }
-  if (!facts.translating_chain.empty()) {
-    return explanation("NAT chain " + facts.translating_chain + " on " + host + " forwards port " +
+  if (!state.translating_chain.empty()) {
+    return explanation("NAT chain " + state.translating_chain + " on " + host + " forwards port " +
                            number + (listens ? " away from the process that listens on it" : ""),
                        "Find the rule with `nft list ruleset` on that host. If its target is a "
                        "container that has ended, delete the rule");
@@ -104,7 +104,7 @@ api::Diagnosis explain_port(const Endpoint& port, Protocol protocol, const PortF
                        std::string{"Make the app listen on all addresses: "} +
                            (port.address.is_v4() ? "0.0.0.0" : "::"));
   }
-  if (!facts.udp_sockets.empty() || !facts.tcp_listeners.empty()) {
+  if (!state.udp_sockets.empty() || !state.tcp_listeners.empty()) {
     return explanation("on " + host + ", the app uses port " + number +
                            (is_tcp ? " for UDP, not for TCP" : " for TCP, not for UDP"),
                        std::string{R"(Declare the port with "protocol": )"} +

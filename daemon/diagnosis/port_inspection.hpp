@@ -11,7 +11,7 @@
 // Finds out on a task's own host why its port does not work.
 namespace muster::daemon {
 
-struct PortFacts {
+struct PortState {
   std::vector<IpAddress> tcp_listeners = {};  // the bound addresses
   std::vector<IpAddress> udp_sockets = {};
   std::uint32_t unaccepted = 0;  // connections in an accept queue that does not shrink
@@ -22,10 +22,10 @@ struct PortFacts {
 
 /// Reads the host's sockets and firewall, which can take a second. Returns nothing if the sockets
 /// cannot be listed.
-std::optional<PortFacts> read_port_facts(const Endpoint& port, Protocol protocol,
+std::optional<PortState> read_port_state(const Endpoint& port, Protocol protocol,
                                          const IpAddress& client);
 
-/// Returns only a cause and a next step. Both are empty if the facts do not explain a failure.
-api::Diagnosis explain_port(const Endpoint& port, Protocol protocol, const PortFacts& facts);
+/// Returns only a cause and a next step. Both are empty if the state does not explain a failure.
+api::Diagnosis explain_port(const Endpoint& port, Protocol protocol, const PortState& state);
 
 }  // namespace muster::daemon

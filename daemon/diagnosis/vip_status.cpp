@@ -28,7 +28,7 @@ const char* describe_probe(ProbeResult result) {
 /// Joins a VIP's backends with the tasks that declare it.
 class BackendRows {
  public:
-  BackendRows(const lb::Balancer::VipStatus& vip, const TaskList& tasks, const NodeFacts& node)
+  BackendRows(const lb::Balancer::VipStatus& vip, const TaskList& tasks, const NodeFindings& node)
       : vip_{vip},
         node_{node},
         label_{vip_label(vip)},
@@ -141,7 +141,7 @@ class BackendRows {
   }
 
   const lb::Balancer::VipStatus& vip_;
-  const NodeFacts& node_;
+  const NodeFindings& node_;
   std::string label_;
   bool is_static_;
   std::map<Endpoint, const Task*> unmatched_;
@@ -156,26 +156,26 @@ std::string describe_balancing(const api::Vip& vip) {
 
 }  // namespace
 
-Reason NodeFacts::reason_of(const Task& task) const {
+Reason NodeFindings::reason_of(const Task& task) const {
   const Reason reason = task_reason(task);
   const bool is_canceled =
       reason == Reason::health_pending && canceled_tasks.contains(key_of(task));
   return is_canceled ? Reason::readiness_canceled : reason;
 }
 
-std::string NodeFacts::condition_of(const Task& task) const {
+std::string NodeFindings::condition_of(const Task& task) const {
   const auto result = check_results.find(key_of(task));
   return describe_condition(task, result == check_results.end() ? "" : result->second);
 }
 
-Reason NodeFacts::probe_reason(const Endpoint& endpoint) const {
+Reason NodeFindings::probe_reason(const Endpoint& endpoint) const {
   const auto probe = probes.find(endpoint);
   if (probe == probes.end() || probe->second == ProbeResult::accepted) return Reason::ok;
   return probe->second == ProbeResult::refused ? Reason::connection_refused
                                                : Reason::connection_timeout;
 }
 
-void NodeFacts::add_inspection(const std::string& endpoint, api::Diagnosis& status) const {
+void NodeFindings::add_inspection(const std::string& endpoint, api::Diagnosis& status) const {
   const Reason reason = parse_reason(status.reason);
   if (endpoint != inspected_endpoint || inspection.cause.empty() ||
       (reason != Reason::connection_refused && reason != Reason::connection_timeout)) {
@@ -186,7 +186,7 @@ void NodeFacts::add_inspection(const std::string& endpoint, api::Diagnosis& stat
 }
 
 api::VipReport diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& tasks,
-                            const NodeFacts& node) {
+                            const NodeFindings& node) {
   const api::Vip listed =
       describe_vip({vip.name, vip.vip, {}, 0, vip.quarantined, vip.policy, vip.affinity_seconds});
   api::VipReport report{.vip = listed.vip,

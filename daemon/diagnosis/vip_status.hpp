@@ -18,8 +18,8 @@ namespace muster::daemon {
 using TaskList = std::vector<std::shared_ptr<const Task>>;
 using ProbeResults = std::map<Endpoint, ProbeResult>;
 
-/// The facts that apply to all VIPs and apps of one request.
-struct NodeFacts {
+/// The findings that apply to all VIPs and apps of one request.
+struct NodeFindings {
   std::map<TaskKey, std::string> check_results = {};  // the scheduler's failed health checks
   ProbeResults probes = {};
   /// The node's problems that affect VIPs, with the problem's kind as the reason.
@@ -41,6 +41,6 @@ struct NodeFacts {
 
 /// `tasks` are the tasks that declare the VIP.
 api::VipReport diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& tasks,
-                            const NodeFacts& node);
+                            const NodeFindings& node);
 
 }  // namespace muster::daemon

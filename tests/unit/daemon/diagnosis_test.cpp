@@ -55,7 +55,7 @@ TEST_CASE("every reason has a distinct code and a next step") {
 }
 
 TEST_CASE("a host explains why connections to its port fail") {
-  const auto cause = [](const PortFacts& facts, Protocol protocol = Protocol::tcp) {
+  const auto cause = [](const PortState& facts, Protocol protocol = Protocol::tcp) {
     return explain_port(at("10.0.0.1:80"), protocol, facts).cause;
   };
   for (const char* bound : {"0.0.0.0", "::", "10.0.0.1"}) {
@@ -115,7 +115,7 @@ TEST_CASE("a last resort fails the VIP unless only its Mesos agent is unreachabl
 
 TEST_CASE("a probe overrides the load balancer's last result") {
   VipStatus vip = web_vip({serving(1)});
-  NodeFacts node{.probes = {{at("10.0.0.1:80"), ProbeResult::refused}}};
+  NodeFindings node{.probes = {{at("10.0.0.1:80"), ProbeResult::refused}}};
   const TaskList tasks = shared_tasks({web_task(1)});
   CHECK(verdict_of(diagnose_vip(vip, tasks, node).status) == "failed connection_refused");
   vip.backends[0].fails = true;
@@ -146,7 +146,7 @@ TEST_CASE("a local container's backend is matched to its task by the published p
 TEST_CASE("a static VIP works, but the app that declares its name fails") {
   Task server = web_task(9);
   server.framework_id = FrameworkId{std::string{kExternalFramework}};
-  AppFacts facts{.id = "/web", .tasks = shared_tasks({web_task(1)})};
+  DiagnosisInput facts{.id = "/web", .tasks = shared_tasks({web_task(1)})};
   facts.vips.push_back({web_vip({serving(9)}), shared_tasks({server, web_task(1)})});
   const api::App app = diagnose_app(facts);
   CHECK(app.vips.at(0).status.is_ok());
@@ -156,7 +156,7 @@ TEST_CASE("a static VIP works, but the app that declares its name fails") {
 TEST_CASE("an app reports one fault once, and failures before stale state") {
   Task sick = web_task(2);
   sick.health = Health::unhealthy;
-  AppFacts facts{.id = "/web", .tasks = shared_tasks({web_task(1), sick})};
+  DiagnosisInput facts{.id = "/web", .tasks = shared_tasks({web_task(1), sick})};
   facts.vips.push_back({web_vip({serving(1), {.endpoint = at("10.0.0.2:80")}}), facts.tasks});
   CHECK(diagnose_app(facts).findings.size() == 1);
   facts.node.problems.push_back({"degraded", "state_old", "stale", "wait"});
@@ -171,7 +171,7 @@ TEST_CASE("an ingress group that another load balancer may serve is no failure")
   const auto verdict = [](const std::string& group, const api::Strings& served) {
     Task exposed = web_task(1);
     exposed.edge_labels = Shared{Labels{{"HAPROXY_GROUP", group}}};
-    AppFacts facts{.id = "/web", .tasks = shared_tasks({exposed})};
+    DiagnosisInput facts{.id = "/web", .tasks = shared_tasks({exposed})};
     facts.parts.push_back({"10.0.0.1", {.edge_groups = served}});
     return verdict_of(diagnose_app(facts).status);
   };
@@ -182,7 +182,7 @@ TEST_CASE("an ingress group that another load balancer may serve is no failure")
 }
 
 TEST_CASE("a node with outdated state does not blame an app for having no tasks") {
-  AppFacts facts{.id = "/web"};
+  DiagnosisInput facts{.id = "/web"};
   CHECK(verdict_of(diagnose_app(facts).status) == "failed no_tasks");
   facts.node.problems = {{.state = "degraded", .reason = "cut_off"}};
   const api::App app = diagnose_app(facts);
@@ -198,7 +198,7 @@ TEST_CASE("a denial that several nodes report is listed once") {
     row.last_seconds = age;
     return row;
   };
-  AppFacts facts{.id = "/web", .tasks = shared_tasks({web_task(1)})};
+  DiagnosisInput facts{.id = "/web", .tasks = shared_tasks({web_task(1)})};
   facts.parts.push_back({"10.0.0.1", {.denied = {denial(80, 9), denial(81, 7)}}});
   facts.parts.push_back({"10.0.0.2", {.denied = {denial(80, 5)}}});
   const api::App app = diagnose_app(facts);
@@ -230,7 +230,7 @@ TEST_CASE("a route fails if it is excluded or shadowed, whatever its instances d
 TEST_CASE("a VIP distinguishes a canceled readiness check from a pending one") {
   Task unready = web_task(2);
   unready.health_by_marathon = Health::pending;
-  const auto reason = [&](const NodeFacts& node) {
+  const auto reason = [&](const NodeFindings& node) {
     return diagnose_vip(web_vip({serving(1)}), shared_tasks({web_task(1), unready}), node)
         .status.reason;
   };
