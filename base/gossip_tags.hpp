@@ -8,7 +8,7 @@
 namespace muster {
 
 inline constexpr std::string_view kVersionTag = "version";
-/// The node's capabilities, separated by spaces; see daemon/capabilities.hpp.
+/// The node's capabilities, separated by spaces; see daemon/gossip/capabilities.hpp.
 inline constexpr std::string_view kCapabilitiesTag = "can";
 /// The IDs of the node's gossip keys, separated by commas. The first one encrypts.
 inline constexpr std::string_view kKeysTag = "keys";

@@ -13,7 +13,7 @@
 #include "base/io/named_pool.hpp"
 #include "base/time.hpp"
 #include "daemon/config.hpp"
-#include "daemon/host_checks.hpp"
+#include "daemon/health/host_checks.hpp"
 #include "daemon/module.hpp"
 #include "daemon/version.hpp"
 #include "host/docker_ports.hpp"

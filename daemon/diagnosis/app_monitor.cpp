@@ -15,7 +15,6 @@
 #include "base/io/task_group.hpp"
 #include "base/io/worker.hpp"
 #include "base/task_identity.hpp"
-#include "daemon/cluster_state.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/health/node_rules.hpp"
 #include "daemon/lb/lb_module.hpp"
@@ -23,6 +22,7 @@
 #include "daemon/mesos/mesos_module.hpp"
 #include "daemon/queries/query_module.hpp"
 #include "daemon/scheduler.hpp"
+#include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
 namespace {

@@ -15,7 +15,6 @@
 #include "base/io/local_addresses.hpp"
 #include "base/policy_labels.hpp"
 #include "base/task_identity.hpp"
-#include "daemon/cluster_state.hpp"
 #include "daemon/diagnosis/app_directory.hpp"
 #include "daemon/diagnosis/app_monitor.hpp"
 #include "daemon/diagnosis/port_inspection.hpp"
@@ -29,6 +28,7 @@
 #include "daemon/queries/query_module.hpp"
 #include "daemon/scheduler.hpp"
 #include "daemon/self_test/self_test_module.hpp"
+#include "daemon/state/cluster_state.hpp"
 #include "lb/core/vip_table.hpp"
 
 namespace muster::daemon {

@@ -8,12 +8,12 @@
 
 #include "base/io/task_group.hpp"
 #include "base/io/token.hpp"
-#include "daemon/cluster_state.hpp"
 #include "daemon/dns/dns_status.hpp"
 #include "daemon/dns/mesos_dns_api.hpp"
 #include "daemon/dns/upstream_probe.hpp"
 #include "daemon/lb/lb_module.hpp"
 #include "daemon/lb/listings.hpp"
+#include "daemon/state/cluster_state.hpp"
 #include "dns/io/bypass_table.hpp"
 #include "host/notify.hpp"
 #include "host/port_owner.hpp"

@@ -4,8 +4,8 @@
 #include <string_view>
 #include <utility>
 
-#include "daemon/cluster_state.hpp"
 #include "daemon/http/router.hpp"
+#include "daemon/state/cluster_state.hpp"
 #include "dns/core/mesos_dns_api.hpp"
 #include "dns/io/server.hpp"
 

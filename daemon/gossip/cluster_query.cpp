@@ -8,7 +8,7 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "base/io/token.hpp"
-#include "daemon/capabilities.hpp"
+#include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 
 namespace muster::daemon {

@@ -7,7 +7,7 @@
 #include <boost/asio/post.hpp>
 
 #include "base/io/bulk.hpp"
-#include "daemon/cluster_state.hpp"
+#include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
 namespace {

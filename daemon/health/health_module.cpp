@@ -10,11 +10,11 @@
 
 #include "api/status.hpp"
 #include "base/io/unique_fd.hpp"
-#include "daemon/cluster_state.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/health/node_rules.hpp"
 #include "daemon/http/responses.hpp"
 #include "daemon/mesos/mesos_module.hpp"
+#include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
 namespace {

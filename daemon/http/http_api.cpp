@@ -6,9 +6,9 @@
 #include "api/status.hpp"
 #include "base/hash.hpp"
 #include "base/io/task_group.hpp"
-#include "daemon/cluster_state.hpp"
 #include "daemon/health/health_module.hpp"
 #include "daemon/http/blocking_queries.hpp"
+#include "daemon/state/cluster_state.hpp"
 #include "host/port_owner.hpp"
 #include "metrics/page/page.hpp"
 

@@ -8,8 +8,8 @@
 
 #include "api/control.hpp"
 #include "base/text.hpp"
-#include "daemon/control.hpp"
 #include "daemon/http/responses.hpp"
+#include "daemon/lifecycle/control.hpp"
 
 namespace muster::daemon {
 

@@ -6,10 +6,10 @@
 #include <utility>
 
 #include "cluster/core/provenance.hpp"
-#include "daemon/capabilities.hpp"
-#include "daemon/cluster_state.hpp"
+#include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/http/router.hpp"
+#include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
 namespace {

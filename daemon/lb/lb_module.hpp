@@ -10,7 +10,7 @@
 #include "daemon/lb/lb_status.hpp"
 #include "daemon/lb/static_vips.hpp"
 #include "daemon/lb/vips_api.hpp"
-#include "daemon/restart_backoff.hpp"
+#include "daemon/lifecycle/restart_backoff.hpp"
 #include "daemon/runtime.hpp"
 #include "host/only_one.hpp"
 

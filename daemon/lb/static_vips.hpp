@@ -5,8 +5,8 @@
 
 #include "base/io/host_cache.hpp"
 #include "base/io/task_group.hpp"
-#include "daemon/cluster_state.hpp"
 #include "daemon/gossip/shard_owner.hpp"
+#include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
 

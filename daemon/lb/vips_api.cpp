@@ -6,8 +6,8 @@
 #include <optional>
 #include <string_view>
 
-#include "daemon/cluster_state.hpp"
 #include "daemon/lb/dry_run.hpp"
+#include "daemon/state/cluster_state.hpp"
 #include "metrics/http_encoding.hpp"
 
 namespace muster::daemon {

@@ -12,11 +12,11 @@
 #include "base/io/state_file.hpp"
 #include "base/io/task_group.hpp"
 #include "cluster/core/join_deltas.hpp"
-#include "daemon/capabilities.hpp"
-#include "daemon/cluster_state.hpp"
 #include "daemon/config.hpp"
+#include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/health/node_rules.hpp"
+#include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
 namespace {

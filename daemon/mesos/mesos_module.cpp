@@ -11,12 +11,12 @@
 #include "base/gossip_tags.hpp"
 #include "base/io/periodic.hpp"
 #include "base/io/task_group.hpp"
-#include "daemon/cluster_state.hpp"
 #include "daemon/config.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/health/node_rules.hpp"
 #include "daemon/mesos/master_cache.hpp"
 #include "daemon/mesos/mesos_status.hpp"
+#include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "cluster/core/network_part.hpp"
-#include "daemon/capabilities.hpp"
+#include "daemon/gossip/capabilities.hpp"
 #include "network/core/previous_ranges.hpp"
 
 namespace muster::daemon {

@@ -4,7 +4,7 @@
 #include <optional>
 #include <utility>
 
-#include "daemon/capabilities.hpp"
+#include "daemon/gossip/capabilities.hpp"
 #include "network/core/addresses.hpp"
 #include "network/core/previous_ranges.hpp"
 #include "network/io/overlay/tunnel.hpp"

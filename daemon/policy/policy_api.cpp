@@ -12,11 +12,11 @@
 #include "base/app_name.hpp"
 #include "base/problems.hpp"
 #include "base/text.hpp"
-#include "daemon/cluster_state.hpp"
 #include "daemon/diagnosis/app_directory.hpp"
 #include "daemon/gossip/cluster_query.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/policy/policy_summary.hpp"
+#include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
 namespace {

@@ -2,10 +2,10 @@
 
 #include <utility>
 
-#include "daemon/cluster_state.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/queries/query_module.hpp"
+#include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
 namespace {

@@ -10,7 +10,6 @@
 #include "base/io/worker.hpp"
 #include "base/policy_labels.hpp"
 #include "base/text.hpp"
-#include "daemon/cluster_state.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/lb/drain.hpp"
@@ -18,6 +17,7 @@
 #include "daemon/queries/connection_sums.hpp"
 #include "daemon/queries/query_module.hpp"
 #include "daemon/scheduler.hpp"
+#include "daemon/state/cluster_state.hpp"
 #include "host/docker_ports.hpp"
 #include "lb/io/calls/open_connections.hpp"
 

@@ -8,13 +8,13 @@
 
 #include "api/queries.hpp"
 #include "base/policy_labels.hpp"
-#include "daemon/capabilities.hpp"
-#include "daemon/cluster_state.hpp"
+#include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/queries/connectivity_probe.hpp"
 #include "daemon/queries/failed_checks.hpp"
 #include "daemon/queries/query_module.hpp"
+#include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
 namespace {

@@ -7,7 +7,6 @@
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
 #include "base/utf8.hpp"
-#include "daemon/cluster_state.hpp"
 #include "daemon/diagnosis/app_directory.hpp"
 #include "daemon/dns/dns_module.hpp"
 #include "daemon/gossip/gossip_module.hpp"
@@ -16,6 +15,7 @@
 #include "daemon/queries/query_module.hpp"
 #include "daemon/queries/rollout.hpp"
 #include "daemon/scheduler.hpp"
+#include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
 namespace {

@@ -8,11 +8,11 @@
 #include <boost/json/serialize.hpp>
 
 #include "base/hash.hpp"
-#include "daemon/cluster_state.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/lb/listings.hpp"
 #include "daemon/queries/query_module.hpp"
 #include "daemon/scheduler.hpp"
+#include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
 namespace {

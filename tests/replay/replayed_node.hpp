@@ -4,10 +4,10 @@
 #include <string>
 
 #include "base/io/task_group.hpp"
-#include "daemon/cluster_state.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/marathon/marathon_module.hpp"
 #include "daemon/mesos/mesos_module.hpp"
+#include "daemon/state/cluster_state.hpp"
 #include "lb/core/vip_table.hpp"
 
 namespace muster::testing::replay {

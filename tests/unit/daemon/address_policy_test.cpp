@@ -1,4 +1,4 @@
-#include "daemon/address_policy.hpp"
+#include "daemon/lifecycle/address_policy.hpp"
 
 #include <chrono>
 #include <optional>

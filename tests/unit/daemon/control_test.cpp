@@ -1,4 +1,4 @@
-#include "daemon/control.hpp"
+#include "daemon/lifecycle/control.hpp"
 
 #include <cstring>
 #include <sys/resource.h>

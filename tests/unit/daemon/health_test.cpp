@@ -7,15 +7,14 @@
 #include <doctest/doctest.h>
 
 #include "base/text.hpp"
-#include "daemon/address_module.hpp"
-#include "daemon/cluster_state.hpp"
-#include "daemon/config_module.hpp"
 #include "daemon/diagnosis/app_health.hpp"
 #include "daemon/dns/dns_status.hpp"
 #include "daemon/edge/edge_health.hpp"
 #include "daemon/gossip/gossip_health.hpp"
 #include "daemon/health/node_rules.hpp"
 #include "daemon/lb/lb_status.hpp"
+#include "daemon/lifecycle/address_module.hpp"
+#include "daemon/lifecycle/config_module.hpp"
 #include "daemon/marathon/marathon_status.hpp"
 #include "daemon/mesos/mesos_status.hpp"
 #include "daemon/network/bgp_health.hpp"
@@ -23,6 +22,7 @@
 #include "daemon/network/network_health.hpp"
 #include "daemon/policy/policy_summary.hpp"
 #include "daemon/self_test/results.hpp"
+#include "daemon/state/cluster_state.hpp"
 #include "tests/support/golden.hpp"
 #include "tests/unit/daemon/message_checks.hpp"
 

@@ -1,4 +1,4 @@
-#include "daemon/saver.hpp"
+#include "daemon/state/saver.hpp"
 
 #include <future>
 #include <memory>

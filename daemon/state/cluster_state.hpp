@@ -17,11 +17,11 @@
 #include "cluster/core/cluster.hpp"
 #include "cluster/core/external.hpp"
 #include "cluster/core/start_times.hpp"
-#include "daemon/changes.hpp"
 #include "daemon/dns/zone_cache.hpp"
 #include "daemon/queries/task_index.hpp"
 #include "daemon/runtime.hpp"
-#include "daemon/saver.hpp"
+#include "daemon/state/changes.hpp"
+#include "daemon/state/saver.hpp"
 #include "metrics/instruments.hpp"
 
 namespace muster {

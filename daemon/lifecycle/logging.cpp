@@ -1,4 +1,4 @@
-#include "daemon/logging.hpp"
+#include "daemon/lifecycle/logging.hpp"
 
 #include <array>
 #include <cstdio>

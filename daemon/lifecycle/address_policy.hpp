@@ -5,7 +5,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/time.hpp"
-#include "daemon/restart_backoff.hpp"
+#include "daemon/lifecycle/restart_backoff.hpp"
 
 namespace muster::daemon {
 

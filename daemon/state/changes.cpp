@@ -1,4 +1,4 @@
-#include "daemon/changes.hpp"
+#include "daemon/state/changes.hpp"
 
 #include <algorithm>
 #include <map>

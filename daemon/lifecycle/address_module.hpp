@@ -5,7 +5,7 @@
 
 #include <boost/asio/awaitable.hpp>
 
-#include "daemon/address_policy.hpp"
+#include "daemon/lifecycle/address_policy.hpp"
 #include "daemon/runtime.hpp"
 
 namespace muster::daemon {

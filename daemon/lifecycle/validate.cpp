@@ -1,4 +1,4 @@
-#include "daemon/validate.hpp"
+#include "daemon/lifecycle/validate.hpp"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "daemon/address_module.hpp"
+#include "daemon/lifecycle/address_module.hpp"
 
 #include <algorithm>
 #include <spdlog/spdlog.h>
@@ -10,7 +10,7 @@
 #include "config/own_address.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/health/health.hpp"
-#include "daemon/validate.hpp"
+#include "daemon/lifecycle/validate.hpp"
 #include "edge/io/port_probe.hpp"
 #include "host/assigned_addresses.hpp"
 

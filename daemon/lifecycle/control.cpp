@@ -1,4 +1,4 @@
-#include "daemon/control.hpp"
+#include "daemon/lifecycle/control.hpp"
 
 #include <sys/socket.h>
 #include <sys/stat.h>

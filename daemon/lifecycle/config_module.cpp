@@ -1,4 +1,4 @@
-#include "daemon/config_module.hpp"
+#include "daemon/lifecycle/config_module.hpp"
 
 #include <algorithm>
 #include <spdlog/spdlog.h>
@@ -10,7 +10,7 @@
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/health/health.hpp"
 #include "daemon/http/router.hpp"
-#include "daemon/validate.hpp"
+#include "daemon/lifecycle/validate.hpp"
 
 namespace muster::daemon {
 namespace {

@@ -1,4 +1,4 @@
-#include "daemon/cluster_state.hpp"
+#include "daemon/state/cluster_state.hpp"
 
 #include <chrono>
 #include <random>

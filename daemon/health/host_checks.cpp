@@ -1,4 +1,4 @@
-#include "daemon/host_checks.hpp"
+#include "daemon/health/host_checks.hpp"
 
 #include <algorithm>
 #include <spdlog/spdlog.h>
