@@ -16,7 +16,7 @@
 #include "base/io/task_group.hpp"
 #include "base/io/token.hpp"
 #include "config/own_address.hpp"
-#include "daemon/diagnosis/app_monitor.hpp"
+#include "daemon/apps/app_monitor.hpp"
 #include "daemon/diagnosis/diagnosis_module.hpp"
 #include "daemon/dns/dns_module.hpp"
 #include "daemon/edge/edge_module.hpp"

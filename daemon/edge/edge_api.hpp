@@ -5,7 +5,7 @@
 
 #include "api/app.hpp"
 #include "cluster/core/table.hpp"
-#include "daemon/diagnosis/app_fact.hpp"
+#include "daemon/apps/app_fact.hpp"
 #include "daemon/http/responses.hpp"
 #include "daemon/http/router.hpp"
 #include "edge/core/routes.hpp"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/io/log_once.hpp"
-#include "daemon/diagnosis/app_fact.hpp"
+#include "daemon/apps/app_fact.hpp"
 #include "daemon/policy/denial_log.hpp"
 #include "daemon/policy/local_policy.hpp"
 #include "daemon/runtime.hpp"

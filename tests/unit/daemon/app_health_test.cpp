@@ -1,14 +1,14 @@
 // Tests the health record of an app through whole histories of its tasks.
 
-#include "daemon/diagnosis/app_health.hpp"
+#include "daemon/apps/app_health.hpp"
 
 #include <string>
 #include <vector>
 
 #include <doctest/doctest.h>
 
-#include "daemon/diagnosis/app_metrics.hpp"
-#include "daemon/diagnosis/local_app_facts.hpp"
+#include "daemon/apps/app_metrics.hpp"
+#include "daemon/apps/local_app_facts.hpp"
 #include "tests/support/lb_samples.hpp"
 
 namespace muster::daemon {

@@ -7,7 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "base/text.hpp"
-#include "daemon/diagnosis/app_health.hpp"
+#include "daemon/apps/app_health.hpp"
 #include "daemon/dns/dns_status.hpp"
 #include "daemon/edge/edge_health.hpp"
 #include "daemon/gossip/gossip_health.hpp"

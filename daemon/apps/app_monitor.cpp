@@ -1,4 +1,4 @@
-#include "daemon/diagnosis/app_monitor.hpp"
+#include "daemon/apps/app_monitor.hpp"
 
 #include <algorithm>
 #include <array>

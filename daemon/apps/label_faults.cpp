@@ -1,4 +1,4 @@
-#include "daemon/diagnosis/label_faults.hpp"
+#include "daemon/apps/label_faults.hpp"
 
 #include <algorithm>
 #include <variant>
@@ -7,6 +7,7 @@
 #include "daemon/diagnosis/app_status.hpp"
 #include "daemon/lb/listings.hpp"
 #include "daemon/mesos/mesos_module.hpp"
+#include "lb/core/vip_table.hpp"
 
 namespace muster::daemon {
 namespace {

@@ -9,10 +9,10 @@
 #include <vector>
 
 #include "api/app.hpp"
-#include "daemon/diagnosis/app_health.hpp"
-#include "daemon/diagnosis/app_metrics.hpp"
-#include "daemon/diagnosis/label_faults.hpp"
-#include "daemon/diagnosis/local_app_facts.hpp"
+#include "daemon/apps/app_health.hpp"
+#include "daemon/apps/app_metrics.hpp"
+#include "daemon/apps/label_faults.hpp"
+#include "daemon/apps/local_app_facts.hpp"
 #include "daemon/edge/edge_module.hpp"
 #include "daemon/gossip/fact_sharing.hpp"
 #include "daemon/lb/refusal_counter.hpp"

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "api/diagnosis.hpp"
-#include "daemon/diagnosis/app_fact.hpp"
-#include "daemon/diagnosis/app_tracker.hpp"
+#include "daemon/apps/app_fact.hpp"
+#include "daemon/apps/app_tracker.hpp"
 #include "daemon/health/health.hpp"
 
 // The health record of an app, as pure functions.

@@ -4,7 +4,7 @@
 #include <string>
 #include <tuple>
 
-#include "daemon/diagnosis/app_fact.hpp"
+#include "daemon/apps/app_fact.hpp"
 
 namespace muster::daemon {
 

@@ -1,4 +1,4 @@
-#include "daemon/diagnosis/app_tracker.hpp"
+#include "daemon/apps/app_tracker.hpp"
 
 #include <utility>
 

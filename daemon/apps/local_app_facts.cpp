@@ -1,4 +1,4 @@
-#include "daemon/diagnosis/local_app_facts.hpp"
+#include "daemon/apps/local_app_facts.hpp"
 
 #include <algorithm>
 

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/cluster_delta.hpp"
-#include "daemon/diagnosis/app_fact.hpp"
+#include "daemon/apps/app_fact.hpp"
 
 namespace muster::lb {
 class Balancer;

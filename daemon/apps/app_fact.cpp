@@ -1,4 +1,4 @@
-#include "daemon/diagnosis/app_fact.hpp"
+#include "daemon/apps/app_fact.hpp"
 
 #include <algorithm>
 #include <array>

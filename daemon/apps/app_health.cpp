@@ -1,4 +1,4 @@
-#include "daemon/diagnosis/app_health.hpp"
+#include "daemon/apps/app_health.hpp"
 
 #include <algorithm>
 #include <utility>

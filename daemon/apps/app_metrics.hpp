@@ -5,7 +5,7 @@
 #include <prometheus/collectable.h>
 #include <prometheus/metric_family.h>
 
-#include "daemon/diagnosis/app_health.hpp"
+#include "daemon/apps/app_health.hpp"
 
 namespace muster::daemon {
 

@@ -1,4 +1,4 @@
-#include "daemon/diagnosis/app_metrics.hpp"
+#include "daemon/apps/app_metrics.hpp"
 
 #include <algorithm>
 #include <span>
