@@ -18,8 +18,8 @@ bool is_reportable(const AppFact& fact) {
   switch (fact.kind) {
     case FactKind::task_failures:  // simultaneous failures are no loop
       return fact.failed >= 3 && span >= 4s;
-    case FactKind::route:
-      return is_lasting(fact);
+    case FactKind::route:  // a dead route with few clients needs long for ten failures
+      return is_lasting(fact) || (fact.failed >= 5 && span >= 24s && have_nearly_all_failed(fact));
     case FactKind::backends:  // a new task may need some time to open its port
       return span >= 24s;
     case FactKind::unserved:  // HAProxy restarts sooner; network policy has its own delay
@@ -33,8 +33,18 @@ bool is_reportable(const AppFact& fact) {
 }
 
 /// Less than 10% of failures is normal for a route.
+bool is_noise(std::uint64_t failed, std::uint64_t total) {
+  return failed * 10 < total;
+}
+
 bool is_noise(const AppFact& fact) {
-  return fact.failed * 10 < fact.total;
+  return is_noise(fact.failed, fact.total);
+}
+
+/// One success is a large share of a small sample, and must not end the outage of a route.
+bool continues_outage(const AppFact& fact, const AppFact& sample) {
+  if (have_nearly_all_failed(fact)) return sample.failed * 2 >= sample.total;
+  return is_lasting(fact) && !fact.is_partial && sample.failed * 4 >= sample.total * 3;
 }
 
 /// Label warnings and the faults of an edge node can affect all apps, and must not displace others.
@@ -55,11 +65,15 @@ void LocalAppFacts::add(const AppFact& sample, TimePoint now) {
     entry->second.fact.failed += sample.failed;
     entry->second.fact.total += sample.total;
   }
-  auto& [fact, consecutive] = entry->second;
+  auto& [fact, consecutive, recent_failed, recent_total] = entry->second;
   consecutive = have_nearly_all_failed(sample) ? consecutive + sample.failed : 0;
-  fact.is_partial =
-      fact.kind == FactKind::route ? consecutive < kMinClientFailures : sample.is_partial;
-  if (!is_noise(sample)) {
+  fact.is_partial = fact.kind == FactKind::route
+                        ? consecutive < kMinClientFailures && !continues_outage(fact, sample)
+                        : sample.is_partial;
+  recent_failed += sample.failed;
+  recent_total += sample.total;
+  if (!is_noise(sample) && !is_noise(recent_failed, recent_total)) {
+    recent_failed = recent_total = 0;
     fact.detail = sample.detail;
     fact.reason = sample.reason;
     fact.last = now;

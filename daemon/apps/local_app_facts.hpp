@@ -26,6 +26,8 @@ class LocalAppFacts {
   struct Entry {
     AppFact fact;
     std::uint64_t consecutive_failures = 0;  // since the last sample with successes
+    std::uint64_t recent_failed = 0;         // since `fact.last`
+    std::uint64_t recent_total = 0;
   };
   /// By kind, app, target and caller.
   std::map<std::tuple<FactKind, std::string, std::string, std::string>, Entry> entries_;

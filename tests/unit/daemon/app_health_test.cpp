@@ -375,6 +375,31 @@ TEST_CASE_FIXTURE(WebApp, "errors from before an app had instances do not fail i
   CHECK(state(30) == "ok ok");
 }
 
+TEST_CASE_FIXTURE(WebApp, "a rare success does not end the outage of a route") {
+  apply(0, {added(instance(1))});
+  for (int second = 100; second < 200; second += 5) {
+    requests(second, second % 15 == 0 ? 4 : 5, 5);
+    if (second >= 110) CHECK(state(second) == "failed route_errors");
+  }
+  requests(200, 1, 5);
+  CHECK(state(200) == "degraded route_errors");
+}
+
+TEST_CASE_FIXTURE(WebApp, "background errors do not prolong the fault of a route") {
+  apply(0, {added(instance(1))});
+  for (const int second : {90, 95, 100}) requests(second, 8, 8);
+  for (int second = 105; second < 200; second += 5) {
+    requests(second, second % 20 == 0 ? 1 : 0, 8);
+    CHECK(state(second) == (second < 130 ? "degraded route_errors" : "ok ok"));
+  }
+}
+
+TEST_CASE_FIXTURE(WebApp, "a dead route with few requests fails within 30 s") {
+  apply(0, {added(instance(1))});
+  for (const int second : {100, 105, 110, 120, 125}) requests(second, 1, 1);
+  CHECK(state(125) == "failed route_errors");
+}
+
 TEST_CASE("the problem of an empty VIP has the age of the outage") {
   HealthReport report;
   check_vip_outages({{"a:80", time_at(50)}, {"b:80", time_at(26)}}, report);
