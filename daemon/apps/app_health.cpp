@@ -71,9 +71,7 @@ class AppAssessment {
     }
     if (app_.is_up) check_traffic();
     check_flapping();
-    for (const AppFact& fact : facts_) {
-      if (app_.is_up && group_of(fact.reason) == ReasonGroup::label) check_unserved(fact);
-    }
+    if (app_.is_up) check_other_conditions();
     return std::move(health_);
   }
 
@@ -176,14 +174,34 @@ class AppAssessment {
   /// Finds out whether clients reach the usable instances. Causes come before their symptoms.
   void check_traffic() {
     for (const AppFact& fact : facts_) {
-      if (fact.kind != FactKind::unserved || group_of(fact.reason) == ReasonGroup::label) continue;
-      fact.reason == Reason::container_closed ? check_closed(fact) : check_unserved(fact);
+      if (fact.reason == Reason::container_closed) check_closed(fact);
+      if (explains_route_errors(fact)) check_unserved(fact);
     }
     for (const AppFact& fact : facts_) {
       if (is_resolved(app_, fact, context_.now)) continue;
       if (fact.kind == FactKind::refused && is_lasting(fact)) check_refusals(fact);
       if (fact.kind == FactKind::backends) check_backends(fact);
       if (fact.kind == FactKind::route) check_route(fact);
+    }
+  }
+
+  bool explains_route_errors(const AppFact& fact) const {
+    if (fact.kind != FactKind::unserved || fact.is_partial || fact.reason == Reason::edge) {
+      return false;
+    }
+    return std::ranges::any_of(facts_, [&fact](const AppFact& errors) {
+      return errors.kind == FactKind::route && errors.node == fact.node &&
+             errors.target == fact.target;
+    });
+  }
+
+  /// These may cost no traffic, so they come after the failures of clients.
+  void check_other_conditions() {
+    for (const bool is_label : {false, true}) {
+      for (const AppFact& fact : facts_) {
+        if (fact.kind != FactKind::unserved || fact.reason == Reason::container_closed) continue;
+        if ((group_of(fact.reason) == ReasonGroup::label) == is_label) check_unserved(fact);
+      }
     }
   }
 
@@ -204,6 +222,12 @@ class AppAssessment {
       subject = "the ingress on " + fact.node + ": ";
     } else if (group_of(fact.reason) == ReasonGroup::route) {
       subject = "route " + fact.target + " on " + fact.node + ": ";
+    }
+    if (!serves && health_.status.reason == "route_errors" && !health_.status.has_failed()) {
+      // The reason selects the alert, which must keep firing.
+      health_.status = diagnosis(Severity::failed, Reason::route_errors,
+                                 health_.status.cause + "; " + subject + fact.detail);
+      return;
     }
     add_fault(diagnosis(severity_of(serves), fact.reason, subject + fact.detail), fact.first);
   }

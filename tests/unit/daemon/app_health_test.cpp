@@ -400,6 +400,25 @@ TEST_CASE_FIXTURE(WebApp, "a dead route with few requests fails within 30 s") {
   CHECK(state(125) == "failed route_errors");
 }
 
+TEST_CASE_FIXTURE(WebApp, "only their own cause replaces the errors of a route") {
+  apply(0, {added(instance(1))});
+  edge_nodes = {"10.0.0.9"};
+  for (const int second : {105, 110, 115}) requests(second, 10, 20);
+  const auto state_with = [this](Reason reason, const char* node, const char* route) {
+    repeat(100, 115, {"/web", FactKind::unserved, node, {}, route, {}, 0, 0, reason});
+    return state(115);
+  };
+  SUBCASE("another edge node is down") {
+    CHECK(state_with(Reason::edge, "10.0.0.8", "example.org") == "degraded route_errors");
+  }
+  SUBCASE("another route is rejected") {
+    CHECK(state_with(Reason::route_rejected, "10.0.0.9", ":8123") == "failed route_errors");
+  }
+  SUBCASE("this route is rejected") {
+    CHECK(state_with(Reason::route_rejected, "10.0.0.9", "example.org") == "failed route_rejected");
+  }
+}
+
 TEST_CASE("the problem of an empty VIP has the age of the outage") {
   HealthReport report;
   check_vip_outages({{"a:80", time_at(50)}, {"b:80", time_at(26)}}, report);
