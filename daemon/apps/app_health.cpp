@@ -29,6 +29,11 @@ bool counts_clients(const AppFact& fact) {
   return fact.kind == FactKind::refused || fact.kind == FactKind::route;
 }
 
+/// After a restart of the daemon, only failing clients distinguish an outage from a first start.
+bool was_in_service(const TrackedApp& app, const api::AppHealth& health) {
+  return app.has_served || (app.may_have_served && health.failed_attempts >= kMinClientFailures);
+}
+
 Severity severity_of(bool serves) {
   return serves ? Severity::degraded : Severity::failed;
 }
@@ -128,7 +133,8 @@ class AppAssessment {
     // Without a usable task, the canceled ones receive the traffic as last resorts.
     if (app_.is_up && reasons.contains(Reason::readiness_canceled)) return true;
     if (reasons.empty() && age(app_.changed_at) >= kLaunchDelay) return true;
-    const bool is_outage = !app_.is_up && (app_.has_served || reasons.contains(Reason::unhealthy));
+    const bool is_outage =
+        !app_.is_up && (was_in_service(app_, health_) || reasons.contains(Reason::unhealthy));
     return age(std::max(*app_.incomplete_since, app_.progress_at)) >=
            (is_outage ? kRestartDelay : kSlowStartDelay);
   }
@@ -322,7 +328,8 @@ bool has_vip_outage(const TrackedApp& app, const api::AppHealth& health) {
     return health.since_seconds >= kSettleTime;
   }
   return !app.is_up &&
-         health.since_seconds >= (app.has_served ? kVipOutageDelay.count() : kSlowStartDelay);
+         health.since_seconds >=
+             (was_in_service(app, health) ? kVipOutageDelay.count() : kSlowStartDelay);
 }
 
 void check_vip_outages(const VipOutageTimes& outages, HealthReport& report) {

@@ -56,7 +56,8 @@ void record_history(const Task* before, const Task* after, bool had_started, Tra
   const Reason to = after != nullptr ? task_reason(*after) : Reason::stopping;
   if (from == Reason::ok && to != Reason::ok) app.shrunk_at = now;
   if (from != Reason::ok && to == Reason::ok) app.usable_since.push_back(now);
-  if (from == Reason::unhealthy && to == Reason::ok && app.has_served && app.usable == 1) {
+  if (from == Reason::unhealthy && to == Reason::ok && had_started && app.has_served &&
+      app.usable == 1) {
     app.recoveries = {app.recoveries.empty() ? now : app.recoveries.back(), now};
   }
   TrackedApp::HealthKills& kills = app.health_kills;
@@ -77,7 +78,7 @@ void record_history(const Task* before, const Task* after, bool had_started, Tra
 
 /// The time during which an app was not meant to run is no part of an outage.
 void reset_history(TrackedApp& app, TimePoint now) {
-  app.has_served = false;
+  app.has_served = app.may_have_served = false;
   app.up_or_down_since = now;
   app.incomplete_since.reset();
 }
@@ -109,6 +110,7 @@ void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels
     if (task_reason(*after) == Reason::ok) app.progress_at = now;
     record_history(before.get(), after.get(), had_started, app, now);
     // The history of the first state is unknown. A restart must neither hide nor invent an outage.
+    app.may_have_served |= !has_complete_state_;
     app.has_served |=
         !has_complete_state_ && group_of(task_reason(*after)) == ReasonGroup::task_fault;
   }

@@ -57,6 +57,7 @@ struct TrackedApp {
   std::uint64_t faulty = 0;
   bool is_up = false;  // it has a usable instance
   bool has_served = false;
+  bool may_have_served = false;  // before this daemon started
   TimePoint up_or_down_since = {};
   std::optional<TimePoint> incomplete_since = {};  // since when instances are missing
   TimePoint progress_at = {};                      // when a task last became usable

@@ -419,6 +419,32 @@ TEST_CASE_FIXTURE(WebApp, "only their own cause replaces the errors of a route")
   }
 }
 
+TEST_CASE_FIXTURE(WebApp, "failing clients reveal an outage that began before the daemon") {
+  bool has_restarted = false;
+  SUBCASE("a new app may start slowly") {}
+  SUBCASE("the daemon has restarted") {
+    tracker = {};
+    has_restarted = true;
+  }
+  apply(0, {added(instance(1, Health::pending))});
+  refuse(5, 60);
+  CHECK(health(60).status.has_failed() == has_restarted);
+  CHECK(has_outage(60) == has_restarted);
+}
+
+TEST_CASE_FIXTURE(WebApp, "deployments that stop all tasks first are no flapping") {
+  apply(0, {added(instance(60))});
+  for (const int start : {100, 140}) {
+    Task starting = instance(start, Health::unchecked);
+    starting.health_by_marathon = Health::unhealthy;
+    apply(start, {removed(instance(start - 40)), added(starting)});
+    refuse(start, start + 20);
+    CHECK(state(start + 20) == "inactive unhealthy");
+    apply(start + 20, {changed(starting, instance(start))});
+    CHECK(state(start + 21) == "ok ok");
+  }
+}
+
 TEST_CASE("the problem of an empty VIP has the age of the outage") {
   HealthReport report;
   check_vip_outages({{"a:80", time_at(50)}, {"b:80", time_at(26)}}, report);
