@@ -64,10 +64,14 @@ class AppAssessment {
     }
     for (const AppFact& fact : facts_) {
       if (fact.kind != FactKind::task_failures) continue;
-      check_crashes(fact.failed, fact.first, fact.last, "the last with " + fact.detail);
+      // A passed check proves nothing if the same release has just crashed after passing it.
+      const bool trusts_check = !app_.was_up_briefly || !app_.is_relaunched;
+      check_crashes(fact.failed, fact.first, fact.last, trusts_check,
+                    "the last with " + fact.detail);
     }
     if (const auto& kills = app_.health_kills; kills.is_loop()) {
-      check_crashes(kills.count, kills.first, kills.last, "each killed after failed health checks");
+      check_crashes(kills.count, kills.first, kills.last, /*trusts_check=*/true,
+                    "each killed after failed health checks");
     }
     if (app_.incomplete_since) check_instances();
     for (const AppFact& fact : facts_) {
@@ -111,7 +115,7 @@ class AppAssessment {
 
   /// A crash loop lasts while the scheduler's backoff keeps the failed instances missing. Without
   /// the scheduler's count, only clients show that the app has not been deleted.
-  void check_crashes(std::uint64_t count, TimePoint first, TimePoint last,
+  void check_crashes(std::uint64_t count, TimePoint first, TimePoint last, bool trusts_check,
                      const std::string& detail) {
     const bool is_wanted = app_.configured || app_.tasks > 0 || !health_.callers.empty();
     const bool is_waiting = is_wanted && app_.incomplete_since &&
@@ -120,8 +124,8 @@ class AppAssessment {
     health_.task_failures = std::max(health_.task_failures, count);
     health_.wanted = std::max<std::uint64_t>(health_.wanted, 1);
     // A task without a health check is usable for a moment before each crash.
-    const bool serves =
-        app_.healthy > 0 || (app_.is_up && age(app_.up_or_down_since) >= kSettleTime);
+    const bool serves = (trusts_check && app_.healthy > 0) ||
+                        (app_.is_up && age(app_.up_or_down_since) >= kSettleTime);
     add_fault(diagnosis(severity_of(serves), Reason::crash_loop,
                         "tasks keep failing: " + plural(count, "failure") + ", " + detail),
               first);

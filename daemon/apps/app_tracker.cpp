@@ -55,7 +55,11 @@ void record_history(const Task* before, const Task* after, bool had_started, Tra
   const Reason from = before != nullptr ? task_reason(*before) : Reason::stopping;
   const Reason to = after != nullptr ? task_reason(*after) : Reason::stopping;
   if (from == Reason::ok && to != Reason::ok) app.shrunk_at = now;
-  if (from != Reason::ok && to == Reason::ok) app.usable_since.push_back(now);
+  if (from != Reason::ok && to == Reason::ok) {
+    app.usable_since.push_back(now);
+    app.is_relaunched =
+        is_marathon_task(after->id, after->name) && !marathon_start_ms(after->id, after->name);
+  }
   if (from == Reason::unhealthy && to == Reason::ok && had_started && app.has_served &&
       app.usable == 1) {
     app.recoveries = {app.recoveries.empty() ? now : app.recoveries.back(), now};
@@ -124,6 +128,7 @@ void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels
 
 void AppTracker::update(const std::string& id, TrackedApp& app, TimePoint now) {
   app.changed_at = now;
+  if (app.is_up && app.usable == 0) app.was_up_briefly = now - app.up_or_down_since < kSettleTime;
   if (std::exchange(app.is_up, app.usable > 0) != (app.usable > 0)) app.up_or_down_since = now;
   app.has_served = app.has_served || app.is_up;
   if (app.usable_since.size() > app.usable) {

@@ -58,6 +58,9 @@ struct TrackedApp {
   bool is_up = false;  // it has a usable instance
   bool has_served = false;
   bool may_have_served = false;  // before this daemon started
+  bool was_up_briefly = false;   // before its latest outage
+  bool is_relaunched =
+      false;  // the latest usable task continues an instance, so it is no new release
   TimePoint up_or_down_since = {};
   std::optional<TimePoint> incomplete_since = {};  // since when instances are missing
   TimePoint progress_at = {};                      // when a task last became usable

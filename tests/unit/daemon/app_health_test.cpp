@@ -445,6 +445,24 @@ TEST_CASE_FIXTURE(WebApp, "deployments that stop all tasks first are no flapping
   }
 }
 
+TEST_CASE_FIXTURE(WebApp, "a passed check ends a crash loop's outage only for a new release") {
+  const auto launch = [](const std::string& number) {
+    Task made = instance(1);
+    made.id = TaskId{"web.instance-5f1c2a3e-7b1d-11ee-b962-0242ac120002._app." + number};
+    return made;
+  };
+  for (const int second : {10, 20, 30}) crash(second);
+  apply(40, {added(launch("4"))});
+  CHECK(has_outage(44));
+  SUBCASE("the task keeps running") {
+    CHECK_FALSE(has_outage(55));
+  }
+  SUBCASE("a deployment replaces it") {
+    apply(45, {removed(launch("4")), added(launch("1"))});
+    CHECK_FALSE(has_outage(45));
+  }
+}
+
 TEST_CASE("the problem of an empty VIP has the age of the outage") {
   HealthReport report;
   check_vip_outages({{"a:80", time_at(50)}, {"b:80", time_at(26)}}, report);
