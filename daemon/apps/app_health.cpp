@@ -257,7 +257,7 @@ class AppAssessment {
   void check_refusals(const AppFact& fact) {
     const Severity severity = severity_of(age(fact.last) >= kRecentRefusal);
     if (std::ranges::count(health_.vips, fact.target) == 0) {
-      add_fault(diagnosis(severity, Reason::vip_removed,
+      add_fault(diagnosis(app_.has_kept_vip ? Severity::degraded : severity, Reason::vip_removed,
                           "clients still connect to " + fact.target +
                               ", which the app no longer declares"),
                 fact.first);

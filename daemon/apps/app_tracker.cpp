@@ -1,5 +1,6 @@
 #include "daemon/apps/app_tracker.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/task_identity.hpp"
@@ -80,6 +81,13 @@ void record_history(const Task* before, const Task* after, bool had_started, Tra
   if (after == nullptr) kills.replacements.erase(key_of(*before));
 }
 
+void record_ended_vips(const Task& task, TrackedApp& app) {
+  app.ended_task_vips.clear();
+  for (const TaskPort& port : task.ports) {
+    for (const VipLabel& vip : port.vips) app.ended_task_vips.emplace_back(vip).policy = {};
+  }
+}
+
 /// The time during which an app was not meant to run is no part of an outage.
 void reset_history(TrackedApp& app, TimePoint now) {
   app.has_served = app.may_have_served = false;
@@ -102,6 +110,7 @@ void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels
   for (const auto& [before, after] : delta.tasks) {
     const bool had_started = before != nullptr && remove_task(*before, app_of(*before));
     if (after == nullptr) {
+      record_ended_vips(*before, app_of(*before));
       record_history(before.get(), nullptr, had_started, app_of(*before), now);
       continue;
     }
@@ -204,7 +213,9 @@ void AppTracker::index_vips(const std::string& id, TrackedApp& app) {
       former_apps_.emplace(label, id);
     }
   }
-  std::erase_if(app.vips, is_former);
+  if (std::erase_if(app.vips, is_former) == 0) return;
+  app.has_kept_vip = std::ranges::any_of(
+      app.ended_task_vips, [&app](const VipLabel& vip) { return app.vips.contains(vip); });
 }
 
 void AppTracker::unindex_vips(const std::string& id, const TrackedApp& app) {

@@ -47,6 +47,8 @@ struct TrackedApp {
 
   std::map<std::string, std::int64_t> tasks_by_name = {};
   std::map<VipLabel, std::int64_t> vips = {};  // with their task counts; kept while it has no task
+  std::vector<VipLabel> ended_task_vips = {};  // of the task that ended last
+  bool has_kept_vip = false;                   // when it last dropped a VIP, it kept another one
   std::map<TaskKey, ImpairedTask> impaired = {};
   std::optional<std::uint32_t> configured = {};  // by the scheduler; 0 after a deletion
   bool is_deleted = false;

@@ -463,6 +463,16 @@ TEST_CASE_FIXTURE(WebApp, "a passed check ends a crash loop's outage only for a 
   }
 }
 
+TEST_CASE_FIXTURE(WebApp, "callers of a retired VIP only degrade an app that has kept another") {
+  const VipLabel kept = named("kept.marathon", 80);
+  const Task old = task("web.1", {kept, named("web.marathon", 80)}, {"10.0.0.1:80"});
+  apply(0, {added(old)});
+  apply(100, {removed(old)});
+  apply(101, {added(task("web.2", {kept}, {"10.0.0.1:80"}))});
+  refuse(105, 115);
+  CHECK(state(115) == "degraded vip_removed");
+}
+
 TEST_CASE("the problem of an empty VIP has the age of the outage") {
   HealthReport report;
   check_vip_outages({{"a:80", time_at(50)}, {"b:80", time_at(26)}}, report);
