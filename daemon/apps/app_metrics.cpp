@@ -28,6 +28,17 @@ void add_series(prometheus::MetricFamily& family, const std::string& app, Number
   series.gauge.value = series.counter.value = static_cast<double>(value);
 }
 
+/// An edge node has its own alerts. A mistake in the labels of an app that still serves may cost no
+/// traffic.
+bool needs_alert(const api::Diagnosis& status) {
+  const Reason reason = parse_reason(status.reason);
+  if (reason == Reason::edge) return false;
+  const bool is_mistake = group_of(reason) == ReasonGroup::label ||
+                          reason == Reason::no_edge_group || reason == Reason::route_rejected ||
+                          reason == Reason::route_shadowed;
+  return status.has_failed() || !is_mistake;
+}
+
 }  // namespace
 
 void AppMetrics::update(const std::map<std::string, api::AppHealth>& apps, const std::string& node,
@@ -48,9 +59,7 @@ void AppMetrics::update(const std::map<std::string, api::AppHealth>& apps, const
     const auto& [app, health] = *entry;
     add_series(usable, app, health.usable);
     add_series(wanted, app, health.wanted);
-    // A label that costs the app no traffic is not worth an alert.
-    const bool is_label = group_of(parse_reason(health.status.reason)) == ReasonGroup::label;
-    if (health.since_seconds && (health.status.has_failed() || !is_label)) {
+    if (health.since_seconds && needs_alert(health.status)) {
       add_series(start, app, unix_time - *health.since_seconds,
                  {{"state", health.status.state}, {"reason", health.status.reason}});
     }

@@ -4,6 +4,7 @@
 #include <variant>
 
 #include "base/task_identity.hpp"
+#include "daemon/diagnosis/app_labels.hpp"
 #include "daemon/diagnosis/app_status.hpp"
 #include "daemon/lb/listings.hpp"
 #include "daemon/mesos/mesos_module.hpp"
@@ -21,6 +22,14 @@ bool has_literal_vip(const TaskPort& port) {
 }
 
 }  // namespace
+
+AppFact label_fact(const std::shared_ptr<const Task>& task, const api::Diagnosis& status) {
+  AppFact fact = unserved_fact(app_id_of(*task), status);
+  const auto has_vip = [](const TaskPort& port) { return !port.vips.empty(); };
+  fact.is_partial = fact.is_partial || std::ranges::any_of(task->ports, has_vip) ||
+                    !edge_groups_of({task}).empty();
+  return fact;
+}
 
 api::Diagnosis LabelFaults::parser_error(const Task& task) const {
   api::Diagnosis worst;
@@ -59,7 +68,7 @@ AppFactList LabelFaults::list(const lb::Balancer* balancer) const {
   for (const auto& [id, tasks] : suspects_) {
     const auto& [task, status] = tasks.begin()->second;
     const bool is_excess = status.reason == "no_edge_group" && ++group_faults > kMaxGroupFaults;
-    if (!status.is_ok() && !is_excess) facts.push_back(unserved_fact(id, status));
+    if (!status.is_ok() && !is_excess) facts.push_back(label_fact(task, status));
     if (balancer == nullptr) continue;
     for (const TaskPort& port : task->ports) {
       for (const VipLabel& vip : port.vips) {

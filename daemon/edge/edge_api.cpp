@@ -298,6 +298,18 @@ api::Diagnosis diagnose_ingress_label(const edge::LabelProblem& problem, bool ha
                    Reason::label_invalid, problem.label + ' ' + problem.what);
 }
 
+bool has_open_route(const edge::Edge& edge, const std::string& app) {
+  const auto& ports = edge.apps().ports();
+  for (auto entry = ports.lower_bound({app, 0}); entry != ports.end() && entry->first.app == app;
+       ++entry) {
+    const auto& [port, served] = *entry;
+    if (edge.proxy().excluded_ports().contains(port)) continue;
+    if (!served.rules.hosts.empty()) return true;
+    if (served.rules.port && !edge.proxy().closed_ports().contains(port)) return true;
+  }
+  return false;
+}
+
 void add_label_facts(const edge::Edge& edge, const cluster::Table& view, AppFactList& facts) {
   for (const auto& [app, problems] : edge.apps().problems()) {
     const auto port = edge.apps().ports().lower_bound({app, 0});
@@ -418,6 +430,9 @@ AppFactList find_unserved_routes(const edge::Edge& edge, const edge::Certificate
         unserved_fact(app_of_port(port, served, view), route.status, route.routes.front()));
     facts.back().is_partial |=
         reason == Reason::route_shadowed;  // the other app serves the clients
+    // Marathon gives each port a service port, whether or not clients use it.
+    facts.back().is_partial |=
+        reason == Reason::route_rejected && route.hosts.empty() && has_open_route(edge, port.app);
   }
   add_label_facts(edge, view, facts);
   return facts;

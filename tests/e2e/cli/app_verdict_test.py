@@ -45,6 +45,8 @@ def cluster(module_directory):
                            exposed("/allowlist", HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL="10.66.0.0/244"),
                            exposed("/group", HAPROXY_GROUP="extrenal"),
                            exposed("/internal", HAPROXY_GROUP="internal"),
+                           exposed("/sticky", HAPROXI_0_STICKY="true"),
+                           exposed("/two-ports", HAPROXY_1_PORT="9090") | {"portDefinitions": [{"port": 0}, {"port": 0}]},
                            exposed("/rewritten"),
                            exposed("/errors") | {"cmd": f"{SERVE} --health-file missing"},
                            app("/taken", 1, labels={"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "8123"}),
@@ -71,12 +73,18 @@ def wait_for_verdict(cluster, app_id, state, reason):
     wait_until(lambda: set(verdicts()) == {(state, reason)}, detail=verdicts, interval=0.7)
 
 
-@pytest.mark.parametrize("app_id, reason", [("/renamed", "vip_removed"), ("/allowlist", "label_invalid"), ("/group", "no_edge_group"),
+@pytest.mark.parametrize("app_id, reason", [("/renamed", "vip_removed"), ("/allowlist", "label_invalid"),
                                             ("/taken", "route_rejected"), ("/typo", "label_misspelled"), ("/grab", "vip_rejected")])
 def test_app_that_clients_cannot_reach_has_failed(cluster, app_id, reason):
     wait_for_verdict(cluster, app_id, "failed", reason)
     assert health(cluster, 1, app_id)["since_seconds"] >= 9
     assert [health(cluster, 1, other)["status"]["state"] for other in ("/web", "/internal")] == ["ok", "ok"]
+
+
+@pytest.mark.parametrize("app_id, reason", [("/group", "no_edge_group"), ("/sticky", "label_misspelled"), ("/two-ports", "route_rejected")])
+def test_mistake_that_may_cost_no_traffic_only_degrades_an_app(cluster, app_id, reason):
+    wait_until(lambda: health(cluster, 1, app_id)["status"].get("reason") == reason, interval=0.7)
+    assert health(cluster, 1, app_id)["status"]["state"] == "degraded"
 
 
 @pytest.mark.parametrize("app_id", ["/mesos-check", "/marathon-check"])

@@ -8,6 +8,7 @@
 #include <doctest/doctest.h>
 
 #include "daemon/apps/app_metrics.hpp"
+#include "daemon/apps/label_faults.hpp"
 #include "daemon/apps/local_app_facts.hpp"
 #include "tests/support/lb_samples.hpp"
 
@@ -471,6 +472,36 @@ TEST_CASE_FIXTURE(WebApp, "callers of a retired VIP only degrade an app that has
   apply(101, {added(task("web.2", {kept}, {"10.0.0.1:80"}))});
   refuse(105, 115);
   CHECK(state(115) == "degraded vip_removed");
+}
+
+TEST_CASE("an ignored label fails only an app that has neither a VIP nor an ingress group") {
+  const auto fails = [](const Task& one) {
+    const api::Diagnosis status = diagnosis(Severity::failed, Reason::label_misspelled, "");
+    return !label_fact(std::make_shared<const Task>(one), status).is_partial;
+  };
+  CHECK_FALSE(fails(instance(1)));
+  Task without_vip = task("web.1", {}, {"10.0.0.1:80"});
+  CHECK(fails(without_vip));
+  without_vip.edge_labels = Shared{Labels{{"HAPROXY_GROUP", "external2"}}};
+  CHECK_FALSE(fails(without_vip));
+}
+
+TEST_CASE("harmless mistakes and the faults of an edge node have no fault series") {
+  const auto has_series = [](Severity severity, Reason reason) {
+    api::AppHealth health;
+    health.status = diagnosis(severity, reason, "");
+    health.since_seconds = 60;
+    AppMetrics metrics;
+    metrics.update({{"/web", health}}, "n", {}, 0);
+    return !metrics.Collect().at(2).metric.empty();
+  };
+  for (const Reason reason : {Reason::label_misspelled, Reason::no_edge_group,
+                              Reason::route_rejected, Reason::route_shadowed}) {
+    CHECK_FALSE(has_series(Severity::degraded, reason));
+    CHECK(has_series(Severity::failed, reason));
+  }
+  CHECK_FALSE(has_series(Severity::failed, Reason::edge));
+  CHECK(has_series(Severity::degraded, Reason::route_errors));
 }
 
 TEST_CASE("the problem of an empty VIP has the age of the outage") {
