@@ -34,6 +34,13 @@ bool was_in_service(const TrackedApp& app, const api::AppHealth& health) {
   return app.has_served || (app.may_have_served && health.failed_attempts >= kMinClientFailures);
 }
 
+bool spans_recovery(const TrackedApp& app, const AppFact& fact) {
+  const auto is_within = [&fact](TimePoint recovery) {
+    return fact.first < recovery + kSampleLag && recovery + kSampleLag < fact.last;
+  };
+  return counts_clients(fact) && is_lasting(fact) && std::ranges::any_of(app.recoveries, is_within);
+}
+
 Severity severity_of(bool serves) {
   return serves ? Severity::degraded : Severity::failed;
 }
@@ -286,12 +293,7 @@ class AppAssessment {
   /// If clients have failed before and after a recovery, the fault continues through the next one.
   void check_flapping() {
     for (const AppFact& fact : facts_) {
-      const auto is_within = [&fact](TimePoint recovery) {
-        return fact.first < recovery + kSampleLag && recovery + kSampleLag < fact.last;
-      };
-      if (!counts_clients(fact) || !is_lasting(fact) ||
-          std::ranges::none_of(app_.recoveries, is_within))
-        continue;
+      if (!spans_recovery(app_, fact)) continue;
       add_fault(diagnosis(severity_of(app_.is_up), Reason::unhealthy,
                           "the app repeatedly loses all usable instances"),
                 fact.first);
@@ -324,6 +326,10 @@ bool is_resolved(const TrackedApp& app, const AppFact& fact, TimePoint now) {
   const bool are_all_new = !app.incomplete_since && app.usable_since.front() > fact.first;
   return last < std::max(app.up_or_down_since, are_all_new ? app.shrunk_at : TimePoint::min()) +
                     kSampleLag;
+}
+
+bool is_obsolete(const TrackedApp& app, const AppFact& fact, TimePoint now) {
+  return fact.kind == FactKind::route && is_resolved(app, fact, now) && !spans_recovery(app, fact);
 }
 
 bool has_vip_outage(const TrackedApp& app, const api::AppHealth& health) {

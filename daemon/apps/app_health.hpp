@@ -32,6 +32,8 @@ api::AppHealth assess_app(const TrackedApp& app, const AppFactList& facts,
 api::Diagnosis assess_route(const AppFact& fact);
 /// Returns true if the tasks that these failures concern have since recovered or been replaced.
 bool is_resolved(const TrackedApp& app, const AppFact& fact, TimePoint now);
+/// Returns true for route errors that no verdict needs. Release 0.5.0 would still count them.
+bool is_obsolete(const TrackedApp& app, const AppFact& fact, TimePoint now);
 
 /// Returns true if the app has been unable to serve for long enough to report its VIPs.
 bool has_vip_outage(const TrackedApp& app, const api::AppHealth& health);

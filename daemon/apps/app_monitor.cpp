@@ -299,6 +299,15 @@ asio::awaitable<void> AppMonitor::update_records() {
   metrics_->update(records, address_, vip_outages_, std::time(nullptr));
 }
 
+AppMonitor::Facts AppMonitor::local_facts() const {
+  Facts facts = local_.list();
+  std::erase_if(facts, [this, now = Clock::now()](const AppFact& fact) {
+    const auto app = tracker_.apps().find(fact.app);
+    return app != tracker_.apps().end() && is_obsolete(app->second, fact, now);
+  });
+  return facts;
+}
+
 AppMonitor::Facts AppMonitor::known_facts() const {
   Facts facts = local_facts();
   append_facts(sharing_.remote(), Clock::now(), facts);

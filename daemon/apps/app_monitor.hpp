@@ -57,7 +57,7 @@ class AppMonitor final : public Module {
   }
 
   /// Returns the facts that this node has seen itself.
-  Facts local_facts() const { return local_.list(); }
+  Facts local_facts() const;
   /// Adds the facts that the other nodes share.
   Facts known_facts() const;
   /// Ignores the facts about other apps. An unknown app has the default record.

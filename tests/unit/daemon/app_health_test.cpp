@@ -504,6 +504,21 @@ TEST_CASE("harmless mistakes and the faults of an edge node have no fault series
   CHECK(has_series(Severity::degraded, Reason::route_errors));
 }
 
+TEST_CASE_FIXTURE(WebApp, "the errors of a route are obsolete after a recovery, unless it flaps") {
+  const Task sick = instance(1, Health::unhealthy);
+  const auto is_obsolete_at = [this](int second) {
+    return is_obsolete(tracker.apps().at("/web"), facts.list().at(0), time_at(second));
+  };
+  apply(0, {added(instance(1))});
+  for (const int start : {100, 130}) {
+    apply(start, {changed(instance(1), sick)});
+    for (const int second : {start, start + 10}) requests(second, 20, 20);
+    CHECK_FALSE(is_obsolete_at(start + 10));
+    apply(start + 10, {changed(sick, instance(1))});
+    CHECK(is_obsolete_at(start + 11) == (start == 100));
+  }
+}
+
 TEST_CASE("the problem of an empty VIP has the age of the outage") {
   HealthReport report;
   check_vip_outages({{"a:80", time_at(50)}, {"b:80", time_at(26)}}, report);
