@@ -46,6 +46,9 @@ bool is_record_of(const std::string& record, const std::string& name) {
 
 int records_of_app(const Target& target, const std::string& id) {
   const auto app = fetch_app(target, id);
+  if (!app && app.error().status == kHttpNotFound) {
+    return show_document(target, records_path(id), show_records);
+  }
   if (!app) return complain(target, app.error());
   api::Records all;
   std::string previous;  // a VIP is listed once for each port

@@ -145,3 +145,5 @@ def test_records_accepts_an_app_id(cluster):
     assert {"web.marathon.mesos", "web.marathon.l4lb.thisdcos.directory"} <= names("/web")
     assert names("/web") == {name for name in names("web") if "shop" not in name and "admin" not in name}
     assert names("/shop/web") == names("shop")
+    unknown = cluster.muster(2, "records", "/unknown")
+    assert (unknown.returncode, unknown.stdout) == (0, "no records\n")
