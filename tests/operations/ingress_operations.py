@@ -1,5 +1,6 @@
 """What operators do on an edge node. Generated sequences omit this, because their reboots would close the open connections."""
 
+from .driver import Driver
 from .ingress import CLIENT_NETWORK, NODE_DIRECTORY
 from .plan import INGRESS_PATHS, Action, NotApplicable, OperationKind, Plan
 
@@ -21,12 +22,12 @@ def add_step(plan: Plan, name: str, *actions: Action) -> None:
     plan.step(name, *actions, lossless=INGRESS_PATHS)
 
 
-def install_files(driver) -> None:
+def install_files(driver: Driver) -> None:
     driver.ingress.install(LISTS | FILES)
 
 
 def reject_edit(plan: Plan) -> None:
-    def misspell(driver) -> None:
+    def misspell(driver: Driver) -> None:
         driver.ingress.edit_without_effect(LISTS | {name: text + "  timeout clinet 5s\n" for name, text in FILES.items()}, set(FILES))
 
     add_step(plan, "add invalid files", misspell)
