@@ -33,7 +33,7 @@ enum class Way : std::uint8_t {
   from_containers,
   // These are for Docker's chains; plan() derives them.
   to_published_ports,  // after DNAT, unless the original destination is in `Accepted::to`
-  to_other_bridges,    // from containers, without DNAT; drops, at the end of its chain
+  to_other_bridges,    // from containers, without DNAT; the only rule that drops
   // These are for input chains.
   containers_to_node,  // from muster-cni's interfaces and the tunnel
   docker_to_node,      // from the bridges of `muster network docker`
@@ -111,9 +111,6 @@ struct Chain {
   /// muster's rules that precede such a jump, that follow a drop in one of Docker's chains, or
   /// that have the verdict of an earlier release.
   std::set<std::uint64_t> misplaced;
-  /// The handles of muster's drop rules. Docker appends a rule for each published port, and these
-  /// rules are then misplaced.
-  std::set<std::uint64_t> own_drops;
 };
 
 enum class Kind : std::uint8_t { ip, ip6, inet };
