@@ -215,7 +215,6 @@ void Daemon::start_loops() {
   gossip_.start(tasks_);
   network_.start(tasks_);
   docker_.start(tasks_);
-  policy_.start(tasks_);
   lb_.start_static_vips(tasks_);
   state_.start(tasks_);
   dns_.start(tasks_);

@@ -278,13 +278,6 @@ void PolicyModule::apply(const ClusterDelta& delta) {
   }
 }
 
-void PolicyModule::start(TaskGroup& tasks) {
-  tasks.spawn(
-      runtime_.checks.repeat({"policy_links", kOnDemand, {HostEvent::link}}, [this](CheckRun&) {
-        if (enforcer_) enforcer_->on_link_event();
-      }));
-}
-
 void PolicyModule::poll() {
   track_confirmation();
   if (local_ && (local_->settings.containers_complete != has_current_state() ||

@@ -29,7 +29,6 @@ class PolicyModule final : public Module {
                NetworkModule& network, QueryModule& queries, EdgeModule& edge);
 
   void add_routes(Router& router) override;
-  void start(TaskGroup& tasks) override;
   void reload() override { advertise(); }
   void poll() override;
   void check_health(HealthReport& report) override;

@@ -1,7 +1,6 @@
 #include "network/io/policy/policy_enforcer.hpp"
 
 #include <algorithm>
-#include <atomic>
 #include <optional>
 #include <spdlog/spdlog.h>
 #include <unistd.h>
@@ -108,8 +107,7 @@ void add_udp_ports(const RemoteContainer& container, std::set<Endpoint>& ports) 
 
 }  // namespace
 
-/// All members belong to the worker thread, except for post(), post_link_check() and the
-/// destructor.
+/// All members belong to the worker thread, except for post() and the destructor.
 class PolicyEnforcer::Worker {
  public:
   Worker(boost::asio::any_io_executor control, std::function<void(Report)> on_report, bool was_on)
@@ -124,7 +122,6 @@ class PolicyEnforcer::Worker {
   }
 
   void post(std::function<void()> job) { boost::asio::post(thread_, std::move(job)); }
-  void post_link_check();
   void configure(Settings settings);
   void replace_containers(Memberships containers, RemoteContainers protected_containers);
   void update(const MembershipChanges& changes, const RemoteChanges& protected_containers);
@@ -138,7 +135,7 @@ class PolicyEnforcer::Worker {
   Result<void> save_task_labels(const StateDirectory& directory);
   void reconcile();
   void watch();
-  void check_links();
+  void watch_links();
   void repair();
   void schedule_tick();
   void tick();
@@ -156,7 +153,8 @@ class PolicyEnforcer::Worker {
   std::optional<PolicyTable> table_;
   std::optional<nft::TableWatch> watch_;
   std::optional<Descriptor> descriptor_;
-  std::atomic<bool> link_check_posted_ = false;
+  std::optional<netlink::Socket> link_events_;
+  Descriptor link_descriptor_{thread_};
 
   Settings settings_;
   PolicyPeers peers_;
@@ -204,6 +202,7 @@ void PolicyEnforcer::Worker::configure(Settings settings) {
   peers_.relays = settings_.relays;
   peers_.nodes_complete = settings_.nodes_complete;
   if (is_on()) {
+    if (!link_events_ && !docker_subnets(settings_.node, Family::v4).empty()) watch_links();
     sweep_due_ = true;
     reconcile();
   } else {
@@ -344,15 +343,21 @@ void PolicyEnforcer::Worker::watch() {
   });
 }
 
-void PolicyEnforcer::Worker::check_links() {
-  if (read_docker_links(settings_.node) != docker_links_) set_task_labels(task_labels_);
-}
-
-void PolicyEnforcer::Worker::post_link_check() {
-  if (link_check_posted_.exchange(true)) return;
-  post([this] {
-    link_check_posted_ = false;
-    if (is_on() && !docker_subnets(settings_.node, Family::v4).empty()) check_links();
+/// Docker can reuse an address before the next tick, which covers any failure here.
+/// It has its own subscription, so that closing a reused address never waits for the control
+/// thread.
+void PolicyEnforcer::Worker::watch_links() {
+  if (!link_events_) {
+    auto socket = netlink::Socket::open(NETLINK_ROUTE);
+    if (!socket || !socket->join(RTNLGRP_LINK)) return;
+    link_events_ = *std::move(socket);
+    link_descriptor_ = {thread_, ::dup(link_events_->fd())};
+  }
+  link_descriptor_.async_wait(Descriptor::wait_read, [this](const ErrorCode& error) {
+    if (error) return;
+    link_events_->drain();
+    if (read_docker_links(settings_.node) != docker_links_) set_task_labels(task_labels_);
+    watch_links();
   });
 }
 
@@ -384,7 +389,7 @@ void PolicyEnforcer::Worker::tick() {
     if (ticking_) schedule_tick();
     return;
   }
-  check_links();
+  if (read_docker_links(settings_.node) != docker_links_) set_task_labels(task_labels_);
   const auto directory = StateDirectory::open(settings_.directory);
   const bool files_changed = directory && directory->containers_version() != containers_version_;
   if (!error_.empty() || now - last_check_ >= kPolicyCheckInterval ||
@@ -517,10 +522,6 @@ void PolicyEnforcer::set_task_labels(TaskLabelsByAddress labels) {
   worker_->post([worker = worker_.get(), labels = std::move(labels)]() mutable {
     worker->set_task_labels(std::move(labels));
   });
-}
-
-void PolicyEnforcer::on_link_event() {
-  worker_->post_link_check();
 }
 
 void PolicyEnforcer::update(MembershipChanges changes, RemoteChanges protected_containers) {

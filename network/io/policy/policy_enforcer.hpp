@@ -58,8 +58,6 @@ class PolicyEnforcer {
   void configure(Settings settings, Memberships containers, RemoteContainers protected_containers);
   void update(MembershipChanges changes, RemoteChanges protected_containers);
   void set_task_labels(TaskLabelsByAddress labels);
-  /// Rereads Docker's links, because Docker can reuse an address before the next periodic check.
-  void on_link_event();
 
  private:
   class Worker;
