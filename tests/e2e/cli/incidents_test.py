@@ -53,14 +53,14 @@ FAULTY = [
     labeled("/suffix", {"VIP_0": "suffix.marathon:80"}),
     labeled("/grab", {"VIP_0": "10.66.0.2:22"}),
     exposed("/docs", "docs.example.org", HAPROXY_GROUP="extrenal"),
-    exposed("/loser", "www.example.org", HAPROXY_0_BACKEND_WEIGHT="-1"),
+    exposed("/loser", "www.example.org"),
     exposed("/badhost", "host!"),
     labeled("/taken", HAPROXY_GROUP="external", HAPROXY_0_PORT="8123"),
     exposed("/reports", "reports.example.org", HAPROXY_0_BACKEND_HTTP_OPTIONS="  timeout server 200\n")
     | {"cmd": "exec muster-dev serve --http $PORT0 --delay-ms 900"},
     app("/crashing", 1, cmd="exit 1", backoffSeconds=3000, maxLaunchDelaySeconds=3600),
 ]
-WEB = app(labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "www.example.org"})
+WEB = app(labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "www.example.org", "HAPROXY_0_BACKEND_WEIGHT": "1"})
 SINGLE = app("/single", 1, unreachableStrategy="disabled",
              labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "single.example.org", "HAPROXY_0_AUTH": f"realm:user:{PASSWORD_HASH}"})
 LINGERING = app("/lingering", 2, cmd="exec muster-dev serve --http $PORT0 --linger 600", taskKillGracePeriodSeconds=600)
