@@ -343,6 +343,7 @@ def test_stale_state(cluster):
 
 
 def test_stopped_haproxy(cluster):
+    wait_until(lambda: cluster.get(1, "/v1/edge")["haproxy"]["answers"], "HAProxy has started")
     pids = [int(pid) for pid in filter(str.isdigit, os.listdir("/proc")) if is_haproxy_of(cluster, pid)]
     for pid in pids:
         os.kill(pid, signal.SIGSTOP)
