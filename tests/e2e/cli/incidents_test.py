@@ -352,7 +352,7 @@ def test_stopped_haproxy(cluster):
     finally:
         for pid in pids:
             os.kill(pid, signal.SIGCONT)
-    wait_until(lambda: cluster.lacks_problem(1, "edge"), interval=1)
+    wait_until(lambda: "HAProxy" not in str(cluster.problems(1).get("edge")), interval=1)  # /taken may still have its warning
 
 
 def is_haproxy_of(cluster, pid):
