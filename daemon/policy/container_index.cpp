@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/app_name.hpp"
+#include "base/container_network.hpp"
 #include "base/marathon_id.hpp"
 #include "base/policy_labels.hpp"
 #include "base/task_identity.hpp"
