@@ -37,3 +37,4 @@ def test_threads_have_names(namespaces, directory):
             return [path.read_text().strip() for path in threads.glob("*/comm")]
 
         daemon.wait_until(lambda: {"dns", "disk", "parser", "host-checks"} <= set(names()) and names().count("muster") == 1, detail=names)
+        daemon.wait_until(lambda: daemon.get("/v1/status"))  # the threads start before the daemon handles SIGTERM
