@@ -15,8 +15,8 @@
 ///                `exec --container` enters, from .3 on the tasks with a network of their own
 namespace muster::dev {
 
-/// With 60 nodes a gossiping cluster still fits a small machine; addresses would last for 249.
-constexpr unsigned kMaxNodes = 60;
+/// 100 idle daemons need about 1.5 cores. The addresses would allow 249 nodes.
+constexpr unsigned kMaxNodes = 100;
 constexpr std::uint16_t kMasterPort = 5050;
 constexpr std::uint16_t kAgentPort = 5051;
 constexpr std::uint16_t kMarathonPort = 8080;  // at the master's address
