@@ -1,0 +1,1 @@
+"""Benchmarks of clusters of 20 and 100 real daemons."""
