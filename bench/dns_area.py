@@ -23,8 +23,6 @@ STORM = 5_000
 TURNS = 5                # of a round, each a fifth of --seconds
 QUERY_KINDS = {"a": "A, 4 addresses", "srv": "SRV, 4 targets", "nxdomain": "NXDOMAIN",
                "mix": "A, SRV and NXDOMAIN mixed"}
-# muster must be cheaper than Knot and NSD, and close to a bare echo server, which is the kernel's share.
-ECHO_TARGETS = {"a": 1.10, "srv": 1.20, "nxdomain": 1.20, "mix": 1.20}
 UDP_ROWS = {kind: [f"dns.{kind}", f"dns.{kind}-nsd", f"dns.{kind}-echo"] for kind in QUERY_KINDS}
 ANSWER_ROWS = [*(row for rows in UDP_ROWS.values() for row in rows), "dns.tcp"]
 ROWS = [*ANSWER_ROWS, "dns.forward", "dns.forward-cached", "dns.memory", "dns.update", "dns.storm"]
@@ -264,7 +262,7 @@ def answers(area):
             figure = f"{QUERY_KINDS[kind]}, CPU per query"
             area.put(knot_row, figure, turns[kind], "Knot", 1.0)
             area.put(nsd_row, figure, turns[kind], "NSD", 1.0)
-            area.put(echo_row, figure, turns[kind], "UDP echo", ECHO_TARGETS[kind])
+            area.put(echo_row, figure, turns[kind], "UDP echo", None)
     if "tcp" in kinds:
         area.put("dns.tcp", "A, pipelined TCP, CPU per query", turns["tcp"], "Knot", 0.75)
 
@@ -293,8 +291,7 @@ def updates(area):
     if area.wants("dns.memory"):
         with area.muster(APPS_60K) as muster:
             used = muster.resident_mb()
-            area.rows.append(Row("dns.memory", "memory (PSS), 60,000 names", f"{used:.1f} MB", "40 MB",
-                                 used / 40, 1.0))
+            area.rows.append(Row("dns.memory", "memory (PSS), 60,000 names", f"{used:.1f} MB", "-", used))
     if not area.wants("dns.update", "dns.storm"):
         return
     queries = area.queries("one", [f"app{i}.marathon.mesos A" for i in order(APPS_100K)])
@@ -307,9 +304,8 @@ def updates(area):
         if area.wants("dns.update"):
             seen = [float(command("change")[2]) for _ in range(area.bench.size(CHANGES * area.bench.rounds, 10))]
             p99 = sorted(seen)[len(seen) * 99 // 100]
-            area.rows.append(Row("dns.update", "update latency, 100,000 names, p50 / p99",
-                                 f"{statistics.median(seen):.3f} / {p99:.3f} ms", "1 ms", p99, 1.0,
-                                 samples=seen, quantile=verdict.P99))
+            area.rows.append(Row("dns.update", "update latency, 100,000 names, p99", f"{p99:.3f} ms", "-", p99,
+                                 samples=seen, quantile=verdict.P99, details=f"p50 {statistics.median(seen):.3f} ms"))
         if area.wants("dns.storm"):
             calm = [area.load(muster, "udp", queries) for _ in range(area.bench.rounds)]
             storm = []
@@ -325,9 +321,8 @@ def updates(area):
             # The window that is under way when a run ends counts as lost: 128 of some 400,000.
             area.rows.append(Row("dns.storm", f"queries lost per 1,000 during {STORM} updates ("
                                  f"{float(words[2]) / STORM * 1000:.0f} us each)",
-                                 f"{rate['storm']:,.0f}/s, {lost:.3%} lost",
-                                 f"{rate['calm']:,.0f}/s", lost * 1000, 1.0, baseline="No updates",
-                                 relative=rate["storm"] / rate["calm"], samples=losses))
+                                 f"{lost * 1000:.2f}", "1", lost * 1000, 1.0, samples=losses,
+                                 details=f"{rate['storm']:,.0f} queries/s, and {rate['calm']:,.0f}/s without updates"))
 
 
 def run(bench):

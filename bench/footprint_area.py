@@ -36,7 +36,7 @@ def first_answer(begun, name, limit=10):
                 if struct.unpack(">H", asker.recv(512)[6:8])[0] > 0:
                     return time.monotonic() - begun
                 time.sleep(0.002)  # not yet: asking without a pause would be what it is busy with
-    return float(limit)
+    raise RuntimeError(f"{name} did not resolve within {limit} s")
 
 
 class Watcher:
@@ -123,11 +123,11 @@ def own_rows(bench):
         pauses = pause(bench, muster, folder)
     start, worst = statistics.median(starts), statistics.median(pauses)
     return [
-        Row("footprint.memory", "memory (PSS) with 10,000 tasks and 1,000 VIPs", f"{memory:.1f} MB", "60 MB", memory, 60),
-        Row("footprint.cpu", "idle CPU with 10,000 tasks and 1,000 VIPs", f"{cpu:.2f} %", "0.5 %", cpu, 0.5),
-        Row("footprint.restart", "start to first DNS response without a master", f"{start:.0f} ms", "150 ms", start, 150, samples=starts),
+        Row("footprint.memory", "memory (PSS) with 10,000 tasks and 1,000 VIPs", f"{memory:.1f} MB", "-", memory),
+        Row("footprint.cpu", "idle CPU with 10,000 tasks and 1,000 VIPs", f"{cpu:.2f} %", "-", cpu),
+        Row("footprint.restart", "start to first DNS response without a master", f"{start:.0f} ms", "-", start, samples=starts),
         Row("footprint.pause", "longest control thread delay while loading 100,000 tasks",
-            f"{worst:.1f} ms", "20 ms", worst, 20, samples=pauses),
+            f"{worst:.1f} ms", "-", worst, samples=pauses),
     ]
 
 

@@ -20,6 +20,7 @@ ROWS = ["death.daemon", "death.host", "death.serf", "stall.false", "loss.false",
         "rolling.false", "rolling.connects", "restart.views", "idle.cpu", "idle.memory"]
 LOSS_SECONDS = 60
 SPLIT_SECONDS = 15
+NOT_SEEN = 9.9  # seconds recorded for an event that did not occur
 SERF_PORT = 7946
 STATUS_LINE = re.compile(r"^gossip: .* ([0-9.]+):\d+ .*\b(alive|daemon_down|host_down)$")  # a node's address and new status
 
@@ -119,13 +120,12 @@ def deaths(bench, cluster, rng, rows):
         told = cluster.when(rf"^gossip: .* {who}:\d+ .*\bdaemon_down$", begun, but=[node])
         wrong += len(cluster.when(r"^gossip: .*\bhost_down$", begun, but=[node]))
         wrong += cluster.nodes - 1 - len(told)
-        known.append(max(told.values(), default=9.9))
+        known.append(max(told.values(), default=NOT_SEEN))
         cluster("start-agent", node)
         cluster.settle()
         bench.note(f"daemon of node {node} killed: detected by {len(told)} nodes in {known[-1]:.3f} s")
-    worst = max(known) if wrong == 0 else 99.0
-    rows.append(Row("death.daemon", "killed daemon detected everywhere, median / max",
-                    f"{statistics.median(known):.3f} / {max(known):.3f} s", "-", worst, 0.8))
+    rows.append(Row("death.daemon", "killed daemon detected everywhere, max", f"{max(known):.3f} s", "-", max(known),
+                    details=f"median {statistics.median(known):.3f} s", failure=f"{wrong} wrong or missing detections" if wrong else ""))
     out = []
     for _ in range(bench.rounds):
         node = rng.randrange(2, cluster.nodes)
@@ -133,13 +133,13 @@ def deaths(bench, cluster, rng, rows):
         cluster("cut", node)
         time.sleep(3)
         told = cluster.when(KERNEL_UPDATED, begun, but=[node])
-        out.append(max(told.values()) if len(told) == cluster.nodes - 1 else 9.9)
+        out.append(max(told.values()) if len(told) == cluster.nodes - 1 else NOT_SEEN)
         cluster("heal", node)
         cluster.settle()
         time.sleep(1)
         bench.note(f"host {node} partitioned: removed from {len(told)} kernels in {out[-1]:.3f} s")
-    rows.append(Row("death.host", "partitioned host removed from every kernel, median / max",
-                    f"{statistics.median(out):.3f} / {max(out):.3f} s", "-", max(out), 1.0))
+    rows.append(Row("death.host", "partitioned host removed from every kernel, max", f"{max(out):.3f} s", "-", max(out),
+                    details=f"median {statistics.median(out):.3f} s", failure="a kernel kept the host" if NOT_SEEN in out else ""))
     return statistics.median(known)
 
 
@@ -155,7 +155,7 @@ def serf(bench, cluster, rng, rows, ours):
         told = peer.told(begun)
         worst = max(told, default=99.0)
         rows.append(Row("death.serf", f"detection time compared with Serf (one kill, detected by {len(told)} nodes)",
-                        f"{ours:.3f} s", f"{worst:.3f} s", ours / worst, baseline="Serf"))
+                        f"{ours:.3f} s", f"{worst:.3f} s", ours / worst, 1.0, baseline="Serf"))
     finally:
         peer.close()
 
@@ -251,7 +251,7 @@ def split(bench, cluster, rows):
     bench.note(f"network partition: the halves saw {seen} alive nodes")
     good = met and len(publishers) == 1 and seen == [half, cluster.nodes - half]
     rows.append(Row("split.heal", f"convergence after a network partition of {SPLIT_SECONDS} s",
-                    f"{took:.2f} s", "5 s", took / 5 if good else 99.0, 1.0))
+                    f"{took:.2f} s", "-", took, failure="" if good else "wrong members or publishers"))
 
 
 def rolling(bench, cluster, rows):
@@ -307,27 +307,29 @@ def idle(bench, cluster, rows):
         windows.append([100 * (process_cpu_seconds(pid) - before[pid]) / seconds for pid in pids])
     share = [statistics.mean(shares) for shares in zip(*windows)]
     memory = [pss_mb(pid) for pid in pids]
-    rows.append(Row("idle.cpu", "idle CPU per daemon, median / max",
-                    f"{statistics.median(share):.2f} / {max(share):.2f} %", "1 %",
-                    statistics.median(share), 1.0, samples=[statistics.median(window) for window in windows]))
-    rows.append(Row("idle.memory", "idle memory per daemon (PSS), median / max",
-                    f"{statistics.median(memory):.1f} / {max(memory):.1f} MB", "20 MB",
-                    statistics.median(memory) / 20, 1.0))
+    rows.append(Row("idle.cpu", "idle CPU per daemon, median", f"{statistics.median(share):.2f} %", "-", statistics.median(share),
+                    samples=[statistics.median(window) for window in windows], details=f"max {max(share):.2f} %"))
+    rows.append(Row("idle.memory", "idle memory per daemon (PSS), median", f"{statistics.median(memory):.1f} MB", "-",
+                    statistics.median(memory), details=f"max {max(memory):.1f} MB"))
 
 
 def mass_restart(bench, cluster, rows):
-    for pid in agents(cluster):
-        os.kill(pid, signal.SIGKILL)
-    time.sleep(1)
-    begun = time.time()
-    for node in range(1, cluster.nodes + 1):
-        cluster("start-agent", node)
-    started = time.time()
-    met = cluster.settle(30)
-    took = time.time() - started
-    rows.append(Row("restart.views", "convergence after killing and restarting all daemons, from "
-                    f"the last start (starting took {started - begun:.1f} s)",
-                    f"{took:.2f} s", "3 s", took / 3 if met else 99.0, 1.0))
+    samples = []
+    converged = True
+    for _ in range(bench.size(bench.rounds, 2)):
+        for pid in agents(cluster):
+            os.kill(pid, signal.SIGKILL)
+        time.sleep(1)
+        begun = time.time()
+        for node in range(1, cluster.nodes + 1):
+            cluster("start-agent", node)
+        started = time.time()
+        converged &= cluster.settle(30)
+        samples.append(time.time() - started)
+        bench.note(f"all daemons started in {started - begun:.1f} s, and converged {samples[-1]:.2f} s later")
+    took = statistics.median(samples)
+    rows.append(Row("restart.views", "convergence after killing and restarting all daemons, from the last start",
+                    f"{took:.2f} s", "-", took, samples=samples, failure="" if converged else "no convergence within 30 s"))
 
 
 def run(bench):

@@ -1,6 +1,9 @@
 """Gossip in simulation, on virtual time: what gossip_sim_bench prints, as rows. The figures do not
 depend on the machine, only the time it takes does; `--rounds` is the number of deaths and, times
-five, of changes per figure (20 is what the limits are for)."""
+five, of changes per figure (20 is what the limits are for).
+
+The limits bound how time and traffic grow with the cluster.
+"""
 import concurrent.futures
 import os
 import re
@@ -51,9 +54,8 @@ def simulate(bench, part):
     for found in filter(None, map(LINE.match, out.splitlines())):
         name, figure, value, unit, bar, _ = found.groups()
         shown = f"{float(value):,g} {unit}".strip()
-        if row_id(name, figure) == "gossip.big":
-            shown = f"{nodes:,} nodes: {shown}"
-        rows.append(Row(row_id(name, figure), figure, shown, f"{bar} {unit}".strip(), float(value), float(bar)))
+        rows.append(Row(row_id(name, figure), figure, shown, f"{bar} {unit}".strip(), float(value), float(bar),
+                        details=f"{nodes:,} nodes" if part == "big" else ""))
     return rows
 
 

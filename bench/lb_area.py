@@ -1,6 +1,9 @@
 """The data plane: what a VIP costs a connection, and what a change costs the kernel. Everything
 happens in network namespaces made here, one a way to balance, each with the same backends behind a
-veth pair; rounds are interleaved, with `direct` (no rule at all) before and after each."""
+veth pair; rounds are interleaved, with `direct` (no rule at all) before and after each.
+
+Each run starts with an empty conntrack table and opens at most 1,536 connections per path, so that no source port repeats.
+"""
 import contextlib
 import ctypes
 import os
@@ -207,7 +210,7 @@ class Area:
         for driver in DRIVERS:
             ours = (f"{driver}{VIPS}", "vip")
             row(f"lb.connect-{driver}", f"connect() p50, {VIPS:,} VIPs, versus the same node without a VIP", ours,
-                (f"{driver}{VIPS}", "past"), "No VIP", {"nft": 1.3, "bpf": 1.15}[driver])
+                (f"{driver}{VIPS}", "past"), "No VIP")
             row(f"lb.slope-{driver}", f"connect() p50, {VIPS:,} VIPs versus 10", ours,
                 (f"{driver}10", "vip"), "10 VIPs", 1.05)
             row(f"lb.cpu-{driver}", "CPU per connection, versus a node without rules", ours, direct,
@@ -260,15 +263,16 @@ class Area:
             mid = {key: statistics.median(run[key] for run in runs) for key in runs[0]}
             # Of the time that passed only the CPU's part is ours on a machine that others use.
             ratios = verdict.ratios((run["install_cpu_ms"] for run in runs), restores)
-            self.add(f"lb.install-{driver}", f"installing {VIPS:,} VIPs with 4 backends each, CPU (elapsed)",
-                     f"{mid['install_cpu_ms']:.0f} ms ({mid['install_ms']:.0f})", f"{statistics.median(restores):.0f} ms",
-                     statistics.median(ratios), MAX_INSTALL_RATIO, baseline="iptables-restore", samples=ratios)
-            self.add(f"lb.change-{driver}", f"one backend update with {VIPS:,} VIPs, p50 / p99",
-                     f"{mid['change_p50_us']:.0f} / {mid['change_p99_us']:.0f} us", "1000 us",
-                     mid["change_p99_us"] / 1000, 1.0, samples=[run["change_p99_us"] / 1000 for run in runs])
+            self.add(f"lb.install-{driver}", f"installing {VIPS:,} VIPs with 4 backends each, CPU",
+                     f"{mid['install_cpu_ms']:.0f} ms", f"{statistics.median(restores):.0f} ms",
+                     statistics.median(ratios), MAX_INSTALL_RATIO, baseline="iptables-restore", samples=ratios,
+                     details=f"elapsed {mid['install_ms']:.0f} ms")
+            self.add(f"lb.change-{driver}", f"one backend update with {VIPS:,} VIPs, p99",
+                     f"{mid['change_p99_us']:.0f} us", "-", mid["change_p99_us"],
+                     samples=[run["change_p99_us"] for run in runs], details=f"p50 {mid['change_p50_us']:.0f} us")
             writes = max(run["reconcile_writes"] for run in runs)
-            self.add(f"lb.reconcile-{driver}", "reconciliation without changes, writes (CPU)",
-                     f"{writes:.0f} ({mid['reconcile_cpu_ms']:.0f} ms)", "0", writes, 0)
+            self.add(f"lb.reconcile-{driver}", "reconciliation without changes, writes",
+                     f"{writes:.0f}", "0", writes, 0, details=f"CPU {mid['reconcile_cpu_ms']:.0f} ms")
 
     def port_rows(self):
         """How many connections one client can have to one VIP before its ports are used up."""

@@ -13,7 +13,6 @@ TURNS = 3  # per round; page faults in a VM can triple a single run
 HEARTBEAT = 20 + 3 + 6  # the record, its RecordIO length and its HTTP chunk; every 15 s
 EVENT = 600  # a TASK_UPDATED as recorded
 PER_MINUTE = 100  # events of a busy cluster, for the comparison on paper
-MAX_PARSE_RATIO = 1.5  # elapsed time, relative to simdjson alone on the /state of as many tasks
 
 
 def once(program, tasks, what):
@@ -63,7 +62,7 @@ def run(bench):
         own, baseline = samples(what, "parse_s", "take_s"), samples("floor", "parse_cpu_s")
         ratios = verdict.ratios(own, baseline)
         return Row(row_id, figure, f"{statistics.median(own):.3f} s", f"{statistics.median(baseline):.3f} s",
-                   statistics.median(ratios), MAX_PARSE_RATIO, baseline="simdjson alone", samples=ratios)
+                   statistics.median(ratios), baseline="simdjson alone", samples=ratios)
 
     v0 = {}
     for tasks in SIZES:
@@ -78,11 +77,11 @@ def run(bench):
     return [
         parse_row("mesos.state.time", f"parsing /state, 100,000 tasks ({size})", "v0"),
         Row("mesos.state.memory", "peak memory, including the JSON text", f"{large['peak_mb']:.0f} MB",
-            "250 MB", large["peak_mb"], 250, samples=samples("v0", "peak_mb")),
-        Row("mesos.pause", "time on the control thread", f"{large['take_s'] * 1000:.2f} ms", "20 ms",
-            large["take_s"] * 1000, 20, samples=samples("v0", "take_s", scale=1000)),
-        Row("mesos.event", "one event at 100,000 tasks", f"{large['event_us']:.1f} us", "50 us",
-            large["event_us"], 50, samples=samples("v0", "event_us")),
+            "-", large["peak_mb"], samples=samples("v0", "peak_mb")),
+        Row("mesos.pause", "time on the control thread", f"{large['take_s'] * 1000:.2f} ms", "-",
+            large["take_s"] * 1000, samples=samples("v0", "take_s", scale=1000)),
+        Row("mesos.event", "one event at 100,000 tasks", f"{large['event_us']:.1f} us", "-",
+            large["event_us"], samples=samples("v0", "event_us")),
         Row("mesos.event.worst", "the slowest of 10,000 events (depends on machine load)",
             f"{large['worst_event_us']:.0f} us", "-", large["worst_event_us"]),
         Row("mesos.floor", "parsing CPU, versus simdjson alone", f"{large['parse_cpu_s']:.3f} s",

@@ -15,7 +15,9 @@ from testkit.web import fetch
 
 HTTP = "http://127.0.0.1:61421"
 READY = "/readyz"
-LAST_RELEASE = "bd651326"  # 0.5.0
+LAST_RELEASE = "bd651326"
+RELEASE_BASELINE = "muster 0.5.0"  # its name in the report
+RELEASE_TOLERANCE = 1.1  # identical programs differ by a few percent, so a target of 1 would be met by chance
 
 
 def released_program(release: str) -> pathlib.Path | None:

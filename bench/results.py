@@ -1,4 +1,7 @@
-"""The results file that bench/run writes and bench/report reads: the latest result of each benchmark, as JSON."""
+"""Results files, which hold the latest result of each benchmark as JSON.
+
+bench/run writes its results to build/. bench/report copies them to published.json, with each interval in place of its samples.
+"""
 import datetime
 import json
 import os
@@ -12,6 +15,7 @@ import verdict
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 DEFAULT_PATH = ROOT / "build" / "bench-results.json"
+PUBLISHED_PATH = ROOT / "bench" / "published.json"
 
 Result = dict[str, Any]  # the fields of bench/run's Row, and those of describe_run()
 
@@ -23,14 +27,35 @@ def load(path: pathlib.Path) -> dict[str, Result]:
 
 def save(path: pathlib.Path, new: list[Result]) -> None:
     """Replaces earlier results of the same benchmarks, and keeps all others."""
-    merged = (load(path) if path.exists() else {}) | {result["id"]: result for result in new}
+    write(path, (load(path) if path.exists() else {}) | {result["id"]: result for result in new})
+
+
+def write(path: pathlib.Path, results: dict[str, Result]) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
     temporary = path.with_suffix(".tmp")
-    temporary.write_text("[\n" + ",\n".join(json.dumps(result, ensure_ascii=False) for result in merged.values()) + "\n]\n")
+    temporary.write_text("[\n" + ",\n".join(json.dumps(result, ensure_ascii=False) for result in results.values()) + "\n]\n")
     temporary.replace(path)
 
 
+def interval_of(result: Result) -> verdict.Interval | None:
+    if "interval" in result:
+        return verdict.Interval(*result["interval"])
+    return verdict.interval(result.get("samples"), result.get("quantile", verdict.MEDIAN))
+
+
+def without_samples(result: Result) -> Result:
+    """Replaces the samples with their interval. Too few samples stay, because they make the verdict inconclusive."""
+    bounds = interval_of(result)
+    if bounds is None:
+        return result
+    return {key: value for key, value in result.items() if key != "samples"} | {"interval": [bounds.low, bounds.high]}
+
+
 def verdict_of(result: Result) -> verdict.Verdict | None:
+    if result.get("failure"):
+        return verdict.Verdict.FAILED
+    if "interval" in result and result["bar"] is not None:
+        return verdict.judge_interval(interval_of(result), result["bar"])
     return verdict.judge(result["ratio"], result["bar"], result.get("samples"), result.get("quantile", verdict.MEDIAN))
 
 
@@ -40,13 +65,13 @@ def describe_run(build: pathlib.Path, rounds: int) -> Result:
 
 
 def commit() -> str:
-    """Returns the checked-out commit, followed by "-dirty" if anything but documentation is modified."""
+    """Returns the checked-out commit, followed by "-dirty" if anything but documentation and the published results is modified."""
     def git(*arguments: str) -> str:
         return subprocess.run(["git", "-c", f"safe.directory={ROOT}", "--no-optional-locks", *arguments], cwd=ROOT, check=True,
                               capture_output=True, text=True).stdout.strip()
 
     try:
-        modified = git("status", "--porcelain", "--untracked-files=no", "--", ".", ":!docs", ":!*.md")
+        modified = git("status", "--porcelain", "--untracked-files=no", "--", ".", ":!docs", ":!*.md", f":!{PUBLISHED_PATH.relative_to(ROOT)}")
         return git("rev-parse", "--short", "HEAD") + ("-dirty" if modified else "")
     except (OSError, subprocess.CalledProcessError):
         return "unknown"

@@ -53,7 +53,10 @@ def judge(value: float, target: float | None, samples: Sequence[float] | None = 
     """
     if target is None:
         return None
-    bounds = Interval(value, value) if samples is None else interval(samples, quantile)
+    return judge_interval(Interval(value, value) if samples is None else interval(samples, quantile), target)
+
+
+def judge_interval(bounds: Interval | None, target: float) -> Verdict:
     if bounds is None or bounds.low <= target < bounds.high:
         return Verdict.INCONCLUSIVE
     return Verdict.PASSED if bounds.high <= target else Verdict.FAILED

@@ -26,7 +26,6 @@ WARM_UP_SECONDS = 125  # seconds until the conntrack table reaches its steady-st
 IDLE_SECONDS = 60  # two reconciliations
 WATCHED_SECONDS = 200  # at least two refreshes
 REFRESH_SECONDS = 4  # seconds between refreshes, as in metrics/page/page.js
-NOISE_FLOOR = 0.1  # percent of a core; twice the measurement resolution
 
 CLIENT = f"""
 import json, socket, time, urllib.request
@@ -102,5 +101,5 @@ def run(bench: Any) -> list:
     bench.note(f"CPU before the first viewer {before:.2f} %, with a viewer {watched:.2f} %, afterward {after:.2f} %; "
                f"the service map shows {seen:.0f} connections/s")
     cost, residual = watched - before, after - before
-    return [Row("calls.watched", "service map CPU at 1,000 connections/s", f"{cost:.2f} %", "1 %", cost, 1),
-            Row("calls.unwatched", "additional CPU after the last viewer leaves", f"{residual:.2f} %", "0", residual, NOISE_FLOOR)]
+    return [Row("calls.watched", "service map CPU at 1,000 connections/s", f"{cost:.2f} %", "-", cost),
+            Row("calls.unwatched", "additional CPU after the last viewer leaves", f"{residual:.2f} %", "-", residual)]

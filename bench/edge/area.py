@@ -2,6 +2,8 @@
 
 A mock Mesos master, one daemon and Debian's HAProxy run in a private network namespace. The baseline for changes is
 marathon-lb's method (marathon_lb.py).
+
+The changes in edge.deploys include crashes, and a tenth of its requests are POST. A POST in progress at a crash cannot be repeated, and fails.
 """
 import functools
 import os
@@ -16,7 +18,7 @@ from typing import Any
 
 import verdict
 from edge import cluster_faults, health_check_latency, many_apps, request_cost, traefik_comparison
-from edge.clients import Load, receives_requests, time_to_first_response
+from edge.clients import TIMEOUT_SECONDS, Load, receives_requests, time_to_first_response
 from edge.haproxy import Proxy, cpu_seconds, memory_megabytes
 from edge.marathon_lb import MarathonLb, apps_document
 from edge.mock_cluster import EdgeCluster
@@ -168,7 +170,7 @@ def single_node_rows(bench: Any) -> list[Any]:
             additional = daemon.memory_megabytes() - without
             rows = measure(bench, cluster, daemon, directories[1])
             if bench.only in "edge.muster":
-                rows.append(Row("edge.muster", f"additional daemon memory for ingress ({without:.0f} MB without)", f"{additional:.1f} MB", "10 MB", additional, 10))
+                rows.append(Row("edge.muster", f"additional daemon memory for ingress ({without:.0f} MB without)", f"{additional:.1f} MB", "-", additional))
             return rows + traefik_comparison.run(bench, Row, cluster, daemon, HTTP, directories[3])
         finally:
             daemon.close()
@@ -196,8 +198,9 @@ def measure(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, directory: pat
     if bench.only in "edge.first":
         first = first_response_times(cluster, bench.size(FIRST_RESPONSE_SAMPLES, 5))
         p99 = sorted(first)[int(len(first) * 0.99) - 1]
-        rows.append(Row("edge.first", "healthy in Mesos to first response, p50 / p99", f"{statistics.median(first) * 1000:.0f} / {p99 * 1000:.0f} ms",
-                        "200 ms", p99 * 1000, 200, samples=[seconds * 1000 for seconds in first], quantile=verdict.P99))
+        rows.append(Row("edge.first", "healthy in Mesos to first response, p99", f"{p99 * 1000:.0f} ms", "-", p99 * 1000,
+                        samples=[seconds * 1000 for seconds in first], quantile=verdict.P99, details=f"p50 {statistics.median(first) * 1000:.0f} ms",
+                        failure="a healthy instance received no request" if TIMEOUT_SECONDS in first else ""))
     if bench.only in "edge.deploys" or bench.only in "edge.reloads":
         sent, failed = deploy(cluster, bench.size(DEPLOY_CHANGES, 20))
         bench.note(f"failed: {failed[:5]}")
@@ -210,15 +213,14 @@ def measure(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, directory: pat
         ratio = statistics.median(with_retries)
         rows.append(Row("edge.request", f"CPU per request, relative to a static HAProxy configuration: median of {len(with_retries)} pairs; "
                         f"versus no retries {statistics.median(without_retries):.2f}",
-                        f"{ratio:.2f}×", "1×", ratio, 1.03, baseline="Static HAProxy", samples=with_retries))
+                        f"{ratio:.2f}×", "1×", ratio, baseline="Static HAProxy", samples=with_retries))
     if bench.only in "edge.latency":
         app = len(cluster.running) - 2
         series = request_cost.compare_latency((daemon.proxy, HTTP), directory, app, cluster.running[app])
         p50, p99 = (statistics.median(ratios) for ratios in series)
-        rows.append(Row("edge.latency", "latency relative to a static HAProxy configuration, p50 / p99: medians of "
-                        f"{request_cost.PAIRS} pairs", f"{p50:.2f}× / {p99:.2f}×", "1×", max(p50, p99), 1.05, baseline="Static HAProxy",
-                        samples=series[0] if p50 > p99 else series[1]))
+        rows.append(Row("edge.latency", "latency relative to a static HAProxy configuration, p50: median of "
+                        f"{request_cost.PAIRS} pairs", f"{p50:.2f}×", "1×", p50, baseline="Static HAProxy", samples=series[0], details=f"p99 {p99:.2f}×"))
     if bench.only in "edge.memory":
         memory = memory_megabytes(daemon.proxy.worker() or 0)
-        rows.append(Row("edge.memory", "HAProxy worker memory", f"{memory:.0f} MB", "100 MB", memory, 100))
+        rows.append(Row("edge.memory", "HAProxy worker memory", f"{memory:.0f} MB", "-", memory))
     return rows

@@ -80,5 +80,5 @@ def run(bench: Any, row: Any) -> list[Any]:
                 haproxy.wait(30)
     times = json.loads(output)
     p99 = sorted(times)[int(len(times) * 0.99) - 1]
-    return [row(ROWS[0], "healthy in Marathon to first response, p50 / p99", f"{statistics.median(times) * 1000:.0f} / {p99 * 1000:.0f} ms",
-                "200 ms", p99 * 1000, 200, samples=[seconds * 1000 for seconds in times], quantile=verdict.P99)]
+    return [row(ROWS[0], "healthy in Marathon to first response, p99", f"{p99 * 1000:.0f} ms", "-", p99 * 1000,
+                samples=[seconds * 1000 for seconds in times], quantile=verdict.P99, details=f"p50 {statistics.median(times) * 1000:.0f} ms")]

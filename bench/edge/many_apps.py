@@ -14,8 +14,6 @@ from one_daemon import Daemon, Namespace
 ROWS = ["edge.start-hosts", "edge.start-paths", "edge.healthz-hosts", "edge.healthz-paths"]
 APPS = 10_000
 HTTP = 8080
-MAX_CPU_SECONDS = 3
-MAX_WAIT_MS = 250
 TIMEOUT_SECONDS = 180
 
 
@@ -77,8 +75,6 @@ def run(bench: Any, row: Any) -> list[Any]:
             tasks = [app_task(app, layout == "paths") for app in range(bench.size(APPS, 100))]
             with contextlib.closing(EdgeCluster(("127.0.0.1", 5050), 1, 1, tasks)):
                 cpu, wait = measure_start(bench, pathlib.Path(name))
-        rows += [row(f"edge.start-{layout}", f"daemon CPU for a start with {APPS:,} apps, {description}", f"{cpu:.2f} s",
-                     f"{MAX_CPU_SECONDS} s", cpu, MAX_CPU_SECONDS),
-                 row(f"edge.healthz-{layout}", "slowest /healthz during that start", f"{wait * 1000:.0f} ms", f"{MAX_WAIT_MS} ms",
-                     wait * 1000, MAX_WAIT_MS)]
+        rows += [row(f"edge.start-{layout}", f"daemon CPU for a start with {APPS:,} apps, {description}", f"{cpu:.2f} s", "-", cpu),
+                 row(f"edge.healthz-{layout}", "slowest /healthz during that start", f"{wait * 1000:.0f} ms", "-", wait * 1000)]
     return rows

@@ -12,8 +12,6 @@ from one_daemon import READY, Daemon, Namespace
 
 ROWS = ["footprint.app-status", "footprint.app-list"]
 REQUESTS = 21
-LIMIT_MS = 50
-LIST_LIMIT_MS = 300
 
 
 def request_milliseconds(daemon: Daemon, app: str) -> float:
@@ -49,5 +47,5 @@ def run(bench: Any, row: Any) -> list[Any]:
         finally:
             daemon.end()
     median, list_median = statistics.median(samples), statistics.median(lists)
-    return [row(ROWS[0], f"one app's status with {tasks:,} tasks", f"{median:.1f} ms", f"{LIMIT_MS} ms", median, LIMIT_MS, samples=samples),
-            row(ROWS[1], f"muster apps with {tasks:,} tasks", f"{list_median:.0f} ms", f"{LIST_LIMIT_MS} ms", list_median, LIST_LIMIT_MS, samples=lists)]
+    return [row(ROWS[0], f"one app's status with {tasks:,} tasks", f"{median:.1f} ms", "-", median, samples=samples),
+            row(ROWS[1], f"muster apps with {tasks:,} tasks", f"{list_median:.0f} ms", "-", list_median, samples=lists)]

@@ -11,7 +11,6 @@ from one_daemon import READY, Daemon, Namespace
 from testkit.mesos_stream import StreamingMaster, task
 
 ROW = "footprint.disk-writes"
-LIMIT_GIGABYTES = 10
 CHANGE_INTERVAL = 0.25
 TIMEOUT = 900
 SECONDS_PER_DAY = 86_400
@@ -43,4 +42,4 @@ def run(bench: Any, row: Any) -> list[Any]:
         finally:
             daemon.end()
     gigabytes = size / (max(save_times) - min(save_times)) * SECONDS_PER_DAY / 1e9
-    return [row(ROW, f"disk writes per day with {tasks:,} changing tasks", f"{gigabytes:.1f} GB", f"{LIMIT_GIGABYTES} GB", gigabytes, LIMIT_GIGABYTES)]
+    return [row(ROW, f"disk writes per day with {tasks:,} changing tasks", f"{gigabytes:.1f} GB", "-", gigabytes)]

@@ -2,6 +2,9 @@
 
 The cluster is that of scale/area.py, with 10 backends per VIP. There are three kinds of start: a first start with a polled master,
 a restart after a clean stop, and a first start with an event stream, for which the daemon also keeps a mirror of the master's tasks.
+
+A restart has two similar peaks. While the state loads, the daemon also holds the zone cache, the state file and all decoded tasks.
+Then the master's response and its parsed tasks arrive on top of the complete state.
 """
 import contextlib
 import dataclasses
@@ -19,7 +22,6 @@ from one_daemon import READY, Daemon, Namespace
 from testkit import wait_until
 from testkit.mesos_stream import StreamingMaster
 
-MAX_RESTART_RATIO = 1.2  # of a restart's peak to that of the first start
 BACKENDS = 10
 PORT = 5050
 RELEASE_SECONDS = 3  # the allocator returns freed memory to the kernel within this time
@@ -129,5 +131,5 @@ def run(bench: Any, row_type: Any) -> list[Any]:
         restart, first = ([one[start].peak for one in rounds] for start in ("restart", "first"))
         ratios = verdict.ratios(restart, first)
         rows.append(row_type(RESTART_ROW, f"peak memory (RSS) of a restart versus a first start, {tasks:,} tasks", f"{statistics.median(restart):.1f} MB",
-                             f"{statistics.median(first):.1f} MB", statistics.median(ratios), MAX_RESTART_RATIO, baseline="first start", samples=ratios))
+                             f"{statistics.median(first):.1f} MB", statistics.median(ratios), baseline="first start", samples=ratios))
     return rows

@@ -49,4 +49,4 @@ def run(bench: Any, row: Any) -> list[Any]:
         bench.note(f"idle CPU with the self-test {enabled:.3f} %, without {disabled:.3f} %")
         differences.append(enabled - disabled)
     cost = statistics.median(differences)
-    return [row(ROW, "CPU of the self-test with 10,000 tasks and 1,000 VIPs", f"{cost:.3f} %", "0.1 %", cost, 0.1, samples=differences)]
+    return [row(ROW, "CPU of the self-test with 10,000 tasks and 1,000 VIPs", f"{cost:.3f} %", "-", cost, samples=differences)]

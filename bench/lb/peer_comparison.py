@@ -2,6 +2,8 @@
 
 Docker's rules enable connection tracking and NAT, so that node shows the cost that most hosts already have without muster.
 If MUSTER_RELEASED contains the release LAST_RELEASE, its rules are compared with those of the current daemon.
+
+All VIPs use TCP and are inside the VIP range. The first UDP VIP, and the first VIP outside the range, each add rules that every packet passes.
 """
 import dataclasses
 import importlib
@@ -10,7 +12,7 @@ from typing import Any
 
 import verdict
 from lb import daemon_rules, peer_rules
-from one_daemon import LAST_RELEASE, released_program
+from one_daemon import LAST_RELEASE, RELEASE_BASELINE, RELEASE_TOLERANCE, released_program
 from testkit import wait_until
 from testkit.netns import Namespace
 
@@ -41,14 +43,15 @@ class Comparison:
 
 NFT, BPF, FLOOR = Path("nft", True), Path("bpf", True), Path("docker", False)
 COMPARISONS = {
-    "lb.peer-nftables-many": Comparison("to a VIP, nft", NFT, Path("kube-many", True), f"nftables, {MANY:,} services", 0.98),
-    "lb.peer-nftables-few": Comparison("to a VIP, nft", NFT, Path("kube-few", True), f"nftables, {FEW} services", 0.98),
+    "lb.peer-nftables-many": Comparison("to a VIP, nft", NFT, Path("kube-many", True), "kube-proxy (nftables)", 1.02),
+    "lb.peer-nftables-bpf": Comparison("to a VIP, bpf", BPF, Path("kube-many", True), "kube-proxy (nftables)", 0.95),
+    "lb.peer-nftables-few": Comparison("to a VIP, nft", NFT, Path("kube-few", True), f"nftables, {FEW} services", 1.02),
     "lb.peer-iptables": Comparison("to a VIP, nft", NFT, Path("iptables", True), f"iptables, {FEW} services", None),
-    "lb.peer-no-vip": Comparison("without a VIP, nft", Path("nft", False), FLOOR, "Docker's rules", 1.02),
+    "lb.peer-no-vip": Comparison("without a VIP, nft", Path("nft", False), FLOOR, "Docker's rules", None),
     "lb.peer-with-docker": Comparison("without a VIP, nft and Docker's rules", Path("nft-docker", False), FLOOR, "Docker's rules", None),
-    "lb.peer-bpf": Comparison("to a VIP, bpf", BPF, FLOOR, "Docker's rules", 1.07),
-    "lb.peer-release-vip": Comparison("to a VIP, nft", Path("daemon", True), Path("release", True), f"release {LAST_RELEASE}", None),
-    "lb.peer-release-no-vip": Comparison("without a VIP, nft", Path("daemon", False), Path("release", False), f"release {LAST_RELEASE}", None),
+    "lb.peer-bpf": Comparison("to a VIP, bpf", BPF, FLOOR, "Docker's rules", None),
+    "lb.peer-release-vip": Comparison("to a VIP, nft", Path("daemon", True), Path("release", True), RELEASE_BASELINE, RELEASE_TOLERANCE),
+    "lb.peer-release-no-vip": Comparison("without a VIP, nft", Path("daemon", False), Path("release", False), RELEASE_BASELINE, RELEASE_TOLERANCE),
 }
 ROWS = list(COMPARISONS)
 

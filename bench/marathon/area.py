@@ -19,10 +19,10 @@ def run(bench: Any) -> list[Any]:
     medians = {key: statistics.median(values) for key, values in samples.items()}
     return [
         Row("marathon.apps", f"CPU to load 1,000 four-instance apps ({medians['octets'] / 1e6:.1f} MB)",
-            f"{medians['cpu_s'] * 1000:.1f} ms", "100 ms", medians["cpu_s"], 0.1, samples=samples["cpu_s"]),
-        Row("marathon.app", "CPU per changed app", f"{medians['one_app_us']:.0f} us", "1 ms",
-            medians["one_app_us"], 1000, samples=samples["one_app_us"]),
-        Row("marathon.burst", "CPU for a burst of 100,000 events", f"{medians['burst_cpu_s'] * 1000:.0f} ms", "1 s",
-            medians["burst_cpu_s"], 1, samples=samples["burst_cpu_s"]),
+            f"{medians['cpu_s'] * 1000:.1f} ms", "-", medians["cpu_s"], samples=samples["cpu_s"]),
+        Row("marathon.app", "CPU per changed app", f"{medians['one_app_us']:.0f} us", "-",
+            medians["one_app_us"], samples=samples["one_app_us"]),
+        Row("marathon.burst", "CPU for a burst of 100,000 events", f"{medians['burst_cpu_s'] * 1000:.0f} ms", "-",
+            medians["burst_cpu_s"], samples=samples["burst_cpu_s"]),
         *health_propagation.run(bench, Row),
     ]

@@ -12,6 +12,7 @@ from testkit.cluster import app as make_app
 from testkit.debug_cluster import BENCHMARK_NODES, KERNEL_UPDATED, DebugCluster, parse_timestamp
 
 MARATHON = "http://10.66.0.250:8080"
+NOT_SEEN = 9.9  # seconds recorded for a kernel that was not updated
 FAULTS: tuple[tuple[str, ...], ...] = (("restart",), ("failover",), ("away", "6"), ("refuse", "503"), ("start",), ("refuse", "401"), ("start",),
                                        ("refuse", "silent"), ("start",))
 
@@ -57,7 +58,7 @@ def propagation_delays(cluster: Any, events: pathlib.Path, task: pathlib.Path, h
     at = health_change_times(events)[known]
     time.sleep(2)
     seen = cluster.when(KERNEL_UPDATED, at)
-    return list(seen.values()) + [9.9] * (cluster.nodes - len(seen))
+    return list(seen.values()) + [NOT_SEEN] * (cluster.nodes - len(seen))
 
 
 def run(bench: Any, row: Any) -> list[Any]:
@@ -92,10 +93,11 @@ def run(bench: Any, row: Any) -> list[Any]:
     changes = 2 * bench.rounds
     failed, sent = (sum(report[key] for report in reports) for key in ("failed", "sent"))
     return [
-        row("marathon.verdict", "Marathon health check result to the kernels of 60 nodes, p50 / p99 / max",
-            f"{statistics.median(times):.3f} / {p99:.3f} / {times[-1]:.3f} s", "0.3 s", p99, 0.3, samples=samples, quantile=verdict.P99),
-        row("marathon.asks", f"nodes querying Marathon; requests per changed app ({changes} changes)",
-            f"{len(requests)}; {sum(requests.values()) / changes:.1f}", "1", len(requests), 1),
+        row("marathon.verdict", "Marathon health check result to the kernels of 60 nodes, p99", f"{p99:.3f} s", "-", p99,
+            samples=samples, quantile=verdict.P99, details=f"p50 {statistics.median(times):.3f} s, max {times[-1]:.3f} s",
+            failure="a kernel was not updated" if NOT_SEEN in times else ""),
+        row("marathon.asks", "nodes querying Marathon", str(len(requests)), "1", len(requests), 1,
+            details=f"{sum(requests.values()) / changes:.1f} requests per changed app"),
         row("marathon.faults", "failed connections during a minute of Marathon restarts, failovers, errors and timeouts",
             f"{failed} of {sent:,}", "0", failed, 0),
     ]

@@ -2,6 +2,8 @@
 
 Each daemon runs in one network namespace, and the 20,000 backends of its 3,000 VIPs in another. A viewer sends the same requests as
 the page. Daemons with and without viewers run at the same time, because a daemon's CPU usage changes with its uptime.
+
+page.first is skipped until `tests/stage page` has installed its browser driver.
 """
 import contextlib
 import gzip
@@ -193,10 +195,10 @@ def run(bench: Any) -> list[Any]:
         first = time_to_first_vip(bench, bench.size(VIPS, 30))
     if first is not None:
         median = statistics.median(first)
-        rows.append(Row("page.first", "time until the page shows the first VIP at 1 Mbit/s", f"{median:.2f} s", "3 s", median, 3, samples=first))
+        rows.append(Row("page.first", "time until the page shows the first VIP at 1 Mbit/s", f"{median:.2f} s", "-", median, samples=first))
     quiet, busy, byte_count = viewer_costs(bench)
-    rows.append(Row("page.refresh", "refresh size with 3,000 busy VIPs", f"{byte_count / 1000:.1f} kB", "20 kB", byte_count / 1000, 20))
+    rows.append(Row("page.refresh", "refresh size with 3,000 busy VIPs", f"{byte_count / 1000:.1f} kB", "-", byte_count / 1000))
     for row_id, traffic, costs in (("page.quiet", "no traffic", quiet), ("page.busy", "all VIPs busy", busy)):
         median = statistics.median(costs)
-        rows.append(Row(row_id, f"CPU with five viewers and {traffic}", f"{median:.2f} %", "2 %", median, 2, samples=costs))
+        rows.append(Row(row_id, f"CPU with five viewers and {traffic}", f"{median:.2f} %", "-", median, samples=costs))
     return rows

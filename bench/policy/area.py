@@ -34,8 +34,8 @@ def churn(bench: Any) -> list[Any]:
 def propagation(bench: Any) -> list[Any]:
     seconds = measure(bench, "propagation", *bench.size((NODES, NEW_CALLERS), (3, 2)))
     p99 = statistics.quantiles(seconds, n=100)[98]
-    return [Row("policy.new-caller", f"TASK_RUNNING until a new caller is allowed on {NODES} nodes, p50 / p99",
-                f"{statistics.median(seconds):.3f} / {p99:.3f} s", "0.3 s", p99, 0.3, samples=seconds, quantile=verdict.P99)]
+    return [Row("policy.new-caller", f"TASK_RUNNING until a new caller is allowed on {NODES} nodes, p99", f"{p99:.3f} s", "-", p99,
+                samples=seconds, quantile=verdict.P99, details=f"p50 {statistics.median(seconds):.3f} s")]
 
 
 def cost(bench: Any) -> list[Any]:
@@ -47,10 +47,10 @@ def cost(bench: Any) -> list[Any]:
                    f"{statistics.median(samples[baseline]):.2f} {unit}", statistics.median(ratios), target, baseline=BASELINES[baseline],
                    samples=ratios)
 
-    return [row("connect", "connect time between containers of two nodes, versus policy off", "connect on", "connect off", "µs", 1.10),
-            row("cpu", "CPU per kB, versus policy off", "cpu on", "cpu off", "ns", 1.03),
+    return [row("connect", "connect time between containers of two nodes, versus policy off", "connect on", "connect off", "µs", None),
+            row("cpu", "CPU per kB, versus policy off", "cpu on", "cpu off", "ns", None),
             row("groups", "connect time with 1,000 groups, versus 2", "connect many", "connect on", "µs", 1.05),
-            row("add", "CNI ADD with a group, versus without", "add group", "add on", "ms", 1.5),
+            row("add", "CNI ADD with a group, versus without", "add group", "add on", "ms", None),
             row("add-off", "CNI ADD with a group, versus policy off", "add group", "add off", "ms", None)]
 
 

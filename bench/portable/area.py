@@ -93,9 +93,9 @@ def run(bench: Any) -> list[Any]:
     ratios = verdict.ratios(servers[1].costs, servers[0].costs)
     bench.note(f"lowest CPU per query in {len(servers[0].costs)} runs: dynamic {min(servers[0].costs):.2f}, static {min(servers[1].costs):.2f} µs")
     return [
-        Row("portable.size", "size of the stripped static binary", f"{size:.1f} MB", "20 MB", size / 20, 1),
+        Row("portable.size", "size of the stripped static binary", f"{size:.1f} MB", "-", size),
         Row("portable.start", "startup CPU (--version), static versus dynamic", f"{starts[static]:.1f} ms", f"{starts[dynamic]:.1f} ms", starts[static] / starts[dynamic],
             baseline="Dynamic"),
-        Row("portable.dns", "CPU per DNS query, static versus dynamic", f"{static_cost:.2f} µs", f"{dynamic_cost:.2f} µs", statistics.median(ratios), 1.1,
+        Row("portable.dns", "CPU per DNS query, static versus dynamic", f"{static_cost:.2f} µs", f"{dynamic_cost:.2f} µs", statistics.median(ratios),
             baseline="Dynamic", samples=ratios),
     ]

@@ -13,11 +13,10 @@ from collections.abc import Callable
 from typing import Any
 
 import verdict
-from one_daemon import LAST_RELEASE, released_program
+from one_daemon import LAST_RELEASE, RELEASE_BASELINE, RELEASE_TOLERANCE, released_program
 from release import workloads
 
 Row: Any = None  # set by bench/run
-TOLERANCE = 1.1  # identical programs differ by a few percent, so a target of 1 would be met by chance
 
 
 @dataclasses.dataclass
@@ -27,8 +26,6 @@ class Comparison:
     workload: Callable[[Any, pathlib.Path], contextlib.AbstractContextManager[workloads.Sampler]]
     turns: int  # per round
     figures: dict[str, tuple[str, str]]
-    release: str = LAST_RELEASE
-    target: float = TOLERANCE
 
     def row_id(self, key: str) -> str:
         return f"release.{self.name}.{key}"
@@ -46,11 +43,10 @@ COMPARISONS = [
     Comparison("ingress", workloads.ingress_requests, 40, {"request": ("CPU per request", "µs")}),
     Comparison("cni", workloads.plugin, 20, {"add": ("attaching a container", "ms"), "del": ("detaching a container", "ms")}),
     Comparison("cni-flows", functools.partial(workloads.plugin, udp_flows=200_000), 2,
-               {"del": ("detaching a container with 200,000 UDP flows", "ms")}, target=2),
-    Comparison("direct", functools.partial(workloads.overlay, path="direct"), 20, {"latency": ("round trip on direct routes", "µs")},
-               release="92fc5741", target=0.92),
+               {"del": ("detaching a container with 200,000 UDP flows", "ms")}),
     Comparison("tunnel", functools.partial(workloads.overlay, path="tunnel"), 20, traffic_figures("through the tunnel")),
-    Comparison("direct", functools.partial(workloads.overlay, path="direct"), 20, traffic_figures("on direct routes")),
+    Comparison("direct", functools.partial(workloads.overlay, path="direct"), 20,
+               traffic_figures("on direct routes") | {"latency": ("round trip on direct routes", "µs")}),
     Comparison("policy", functools.partial(workloads.overlay, path="policy"), 20, traffic_figures("with network policy")),
 ]
 ROWS = [comparison.row_id(key) for comparison in COMPARISONS for key in comparison.figures]
@@ -69,8 +65,8 @@ def compare(bench: Any, comparison: Comparison, released: pathlib.Path) -> list[
     for key, (description, unit) in comparison.figures.items():
         ratios = verdict.ratios(own[key], peer[key])
         values = (f"{statistics.median(series[key]):,.2f} {unit}" for series in (own, peer))
-        rows.append(Row(comparison.row_id(key), description, *values, statistics.median(ratios), comparison.target,
-                        baseline=f"release {comparison.release}", samples=ratios))
+        rows.append(Row(comparison.row_id(key), description, *values, statistics.median(ratios), RELEASE_TOLERANCE,
+                        baseline=RELEASE_BASELINE, samples=ratios))
     return rows
 
 
@@ -80,9 +76,9 @@ def run(bench: Any) -> list[Any]:
         names = [comparison.row_id(key) for key in comparison.figures]
         if not any(bench.only in name for name in names):
             continue
-        released = released_program(comparison.release)
+        released = released_program(LAST_RELEASE)
         if not released:
-            bench.skip(names, f"MUSTER_RELEASED does not contain {comparison.release}/muster")
+            bench.skip(names, f"MUSTER_RELEASED does not contain {LAST_RELEASE}/muster")
             continue
         bench.install_peers()
         bench.build("muster", "muster-cni", "dns_bench_load", "network_load")

@@ -123,6 +123,7 @@ def ingress(bench: Any, programs: pathlib.Path) -> Iterator[tuple[EdgeCluster, e
 
 @contextlib.contextmanager
 def ingress_changes(bench: Any, programs: pathlib.Path) -> Iterator[Sampler]:
+    """A sample is all CPU time of the daemon and HAProxy in half a second with six changes, so it includes their periodic work."""
     with ingress(bench, programs) as (cluster, daemon):
         def change_instances() -> int:
             edge_area.change_instances(cluster, INSTANCE_CHANGES, CHANGE_SETTLE_SECONDS)

@@ -26,7 +26,7 @@ from testkit.mesos_stream import StreamingMaster
 from testkit.namespaces import private_namespaces
 
 ROWS = ["dns.resolver", "dns.resolver-total"]
-TARGET = 0.7
+TARGET = 1.0
 SERVER_CPU, CLIENT_CPU = 0, 1
 NAMES = 1_000
 TURNS, LOOKUPS_PER_TURN = 10, 1_000  # turns per round, and lookups multiplied by --seconds

@@ -5,6 +5,8 @@ would change the work to be done.
 
 By default, the growth from 10,000 to 100,000 tasks is measured. `--only million` measures the growth from 100,000 to 1,000,000, which
 takes a minute per round and 6 GB of memory. `--only scale.restart` measures only restarts (restart_comparison.py).
+
+With 1,000,000 tasks, the DNS zone is full and omits some names, and a start from saved state reads about 420 MB.
 """
 import contextlib
 import dataclasses

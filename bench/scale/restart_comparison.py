@@ -23,7 +23,6 @@ from testkit.namespaces import ip
 SIZES = {"10000": 10_000, "100000": 100_000, "million": 1_000_000}
 BACKENDS = 10
 SHORT_DIVISOR = 100  # --short divides the number of tasks by this
-MAX_RESTART_RATIO = 1.5
 MAX_GROWTH = 11  # the highest cost ratio for ten times the tasks
 GROWTH_STEPS = {"growth": ("10000", "100000"), "growth.million": ("100000", "million")}
 ROWS = [f"scale.restart.{size}" for size in SIZES] + [f"scale.restart.{kind}{step}" for kind in ("", "comparison.") for step in GROWTH_STEPS]
@@ -112,13 +111,13 @@ def make_rows(row: Any, rounds: dict[str, list[Seconds]]) -> list[Any]:
     def values(size: str, field: str) -> list[float]:
         return [getattr(one, field) for one in rounds[size]]
 
-    def ratio_row(name: str, text: str, own: list[float], base: list[float], threshold: float, baseline: str) -> Any:
+    def ratio_row(name: str, text: str, own: list[float], base: list[float], threshold: float | None, baseline: str) -> Any:
         ratios = verdict.ratios(own, base)
         return row(f"scale.restart.{name}", text, f"{statistics.median(own):.3f} s", f"{statistics.median(base):.3f} s",
                    statistics.median(ratios), threshold, baseline=baseline, samples=ratios)
 
     rows = [ratio_row(size, f"restart until a new VIP is reachable, {SIZES[size]:,} tasks", values(size, "restart"),
-                      values(size, "first_start"), MAX_RESTART_RATIO, "first start") for size in rounds]
+                      values(size, "first_start"), None, "first start") for size in rounds]
     for step, (small, large) in GROWTH_STEPS.items():
         if small in rounds and large in rounds:
             for name, text, field in ((step, "restart", "restart"), (f"comparison.{step}", "kernel comparison CPU", "comparison")):

@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import xml.etree.ElementTree
 
 import pytest
@@ -14,18 +15,27 @@ PAGE = """<!-- begin bench/report -->
 stale
 <!-- end bench/report -->
 
-| Benchmark | Measurement | muster | Comparison |
-|---|---|---|---|
-| `dns.a*` | A query | stale | stale |
-| `dns.memory` | Memory | stale | stale |
+| Work | Peer | muster | Peer's figure | Ratio | Interval | Target | Result | Benchmark |
+|---|---|---|---|---|---|---|---|---|
+| A query | Knot | stale | stale | stale | stale | stale | stale | `dns.a` |
+| A query | Echo | stale | stale | stale | stale | stale | stale | `dns.a-echo` |
+
+| Measurement | muster | Interval | Result | Benchmark |
+|---|---|---|---|---|
+| Memory | stale | stale | stale | `dns.memory` |
+
+| Benchmark | Reason |
+|---|---|
+| `dns.a` | stale |
+| `dns.a-echo` | The kernel. |
 """
 SUMMARY = """<!-- begin bench/report -->
 stale
 <!-- end bench/report -->
 
-| Measurement | muster | Comparison |
-|---|---|---|
-| A query <!-- dns.a-echo --> | stale | stale |
+| Measurement | muster | Baseline | Baseline's figure |
+|---|---|---|---|
+| A query <!-- dns.a-echo --> | stale | stale | stale |
 """
 
 
@@ -35,6 +45,14 @@ def run_mesos_area(directory, script, *options):
     program.write_text(f"#!/bin/sh\n{script}\n")
     program.chmod(0o755)
     return run(SOURCE / "bench/run", "mesos", "--build", directory, "--results", directory / "results.json", *options)
+
+
+def run_one_row(directory, fields, *options):
+    """Runs a copy of bench/run whose only area returns one row with these fields."""
+    for name in ("run", "results.py", "verdict.py"):
+        shutil.copy(SOURCE / "bench" / name, directory)
+    (directory / "one_area.py").write_text(f"ROWS = ['one.row']\ndef run(bench): return [Row('one.row', 'Memory', '260 MB', '-', 260, **{fields})]\n")
+    return run(directory / "run", "one", "--build", directory, "--results", directory / "results.json", *options)
 
 
 def result(name, muster, peer, ratio, baseline="", **fields):
@@ -57,20 +75,22 @@ def report(directory, results, *options, text=PAGE):
 
 
 def test_short_run_ignores_targets_and_saves_nothing(tmp_path):
-    assert run_mesos_area(tmp_path, f"echo '{json.dumps(FIGURES)}'", "--short").returncode == 0
+    assert run_one_row(tmp_path, {"bar": 250}, "--short").returncode == 0
     assert not (tmp_path / "results.json").exists()
-    assert run_mesos_area(tmp_path, f"echo '{json.dumps(FIGURES)}'", "--check").returncode == 1
+    assert run_one_row(tmp_path, {"bar": 250}, "--check").returncode == 1
+
+
+def test_row_without_a_target_fails_only_if_its_operation_failed(tmp_path):
+    assert run_one_row(tmp_path, {}, "--check").returncode == 0
+    done = run_one_row(tmp_path, {"failure": "no convergence"}, "--check")
+    assert done.returncode == 1 and re.search("FAILED +no convergence", done.stdout)
 
 
 @pytest.mark.parametrize("peaks, verdict, status", [("240 241 242 243 244", "passed", 0), ("240 260 261 262 263", "inconclusive", 0),
                                                     ("251 260 261 262 263", "FAILED", 1)])
 def test_check_fails_only_if_the_interval_is_beyond_the_target(tmp_path, peaks, verdict, status):
-    """The three runs of the large /state in each round take the next peak. The target is 250 MB."""
-    (tmp_path / "peaks").write_text("".join(f"{peak}\n" * 3 for peak in peaks.split()))
-    output = json.dumps(FIGURES | {"parse_s": 4, "peak_mb": "PEAK"}).replace('"PEAK"', "'$peak'")
-    script = f"""peak=1; cd {tmp_path}; if [ "$*" = "100000 v0" ]; then peak=$(head -n 1 peaks); sed -i 1d peaks; fi; echo '{output}'"""
-    done = run_mesos_area(tmp_path, script, "--check")
-    assert re.search(rf"^mesos.state.memory .* \[{peaks[:3]}, {peaks[-3:]}\] +250 +{verdict}$", done.stdout, re.M), done.stdout
+    done = run_one_row(tmp_path, {"bar": 250, "samples": [int(peak) for peak in peaks.split()]}, "--check")
+    assert re.search(rf"^one.row .* \[{peaks[:3]}, {peaks[-3:]}\] +250 +{verdict}$", done.stdout, re.M), done.stdout
     assert done.returncode == status
 
 
@@ -92,18 +112,22 @@ def test_results_accumulate(tmp_path, cache):
 def test_report_shows_measured_comparisons_and_missed_targets(tmp_path):
     status, page = report(tmp_path, [*DNS, MEMORY])
     assert status == 0 and "stale" not in page and "abc1234" in page
-    assert "| 4 µs (**missed** dns.a-echo: 2 > 1) | Knot: 8 µs; UDP echo: 2 µs |" in page
-    assert "| Memory | 16 MB | |" in page
+    assert "| A query | Knot | 4 µs | 8 µs | 0.500 | | 1 | passed | `dns.a` |" in page
+    assert "| A query | Echo | 4 µs | 2 µs | 2.00 | | 1 | **missed** | `dns.a-echo` |" in page
     chart = xml.etree.ElementTree.parse(tmp_path / "performance.svg")
-    muster, knot, echo = (float(bar.get("width")) for bar in chart.iter() if bar.get("class") in ("muster", "peer"))
-    assert (knot / muster, echo / muster) == (2, 0.5)
+    parity = float(chart.find("{*}line").get("x1"))
+    assert [float(bar.get("width")) / (parity - float(bar.get("x"))) for bar in chart.iter() if bar.get("class") == "muster"] == [0.5, 2]
 
 
-@pytest.mark.parametrize("samples, text", [([0.7, 0.8, 0.9, 0.9, 1.0], "passed dns.memory: 0.9 [0.7, 1] ≤ 1"),
-                                           ([0.9, 1.1, 1.2, 1.2, 1.3], "*inconclusive* dns.memory: 1.2 [0.9, 1.3], target 1"),
-                                           ([1.1, 1.1, 1.2, 1.2, 1.3], "**missed** dns.memory: 1.2 [1.1, 1.3] > 1")])
+def test_report_lists_every_miss_and_keeps_its_reason(tmp_path):
+    page = report(tmp_path, [*DNS, MEMORY, result("lb.unlisted", "3", "1", 3)])[1]
+    assert page.endswith("|---|---|\n| `dns.a-echo` | The kernel. |\n| `lb.unlisted` | Not profiled yet. |\n")
+
+
+@pytest.mark.parametrize("samples, text", [([0.7, 0.8, 0.9, 0.9, 1.0], "0.700–1.00 | passed"), ([0.9, 1.1, 1.2, 1.2, 1.3], "0.900–1.30 | inconclusive"),
+                                           ([1.1, 1.1, 1.2, 1.2, 1.3], "1.10–1.30 | **missed**"), ([0.5, 0.5, 0.5], "| inconclusive")])
 def test_report_shows_the_verdict_and_the_interval(tmp_path, samples, text):
-    assert f"| 16 MB ({text}) |" in report(tmp_path, [*DNS, MEMORY | {"ratio": samples[2], "samples": samples}])[1]
+    assert f"| 16 MB | {text} |" in report(tmp_path, [*DNS, MEMORY | {"ratio": samples[2], "samples": samples}])[1]
 
 
 @pytest.mark.parametrize("results", [DNS, [*DNS, MEMORY | {"release_build": False}], [*DNS, MEMORY | {"machine": "another"}],
@@ -111,46 +135,39 @@ def test_report_shows_the_verdict_and_the_interval(tmp_path, samples, text):
                          ids=["missing", "unoptimized", "two machines", "modified tree"])
 def test_report_rejects_unsuitable_results(tmp_path, results):
     assert report(tmp_path, results) == (1, PAGE)
-    assert not (tmp_path / "performance.svg").exists()
+    assert not (tmp_path / "performance.svg").exists() and not (tmp_path / "published.json").exists()
 
 
-def test_report_never_keeps_a_stale_figure(tmp_path):
-    status, page = report(tmp_path, DNS, "--allow-missing")
-    assert status == 0 and "| Memory | not measured | |" in page
-
-
-def test_partial_report_changes_only_the_measured_rows(tmp_path):
-    status, page = report(tmp_path, [MEMORY], "--partial")
-    note = "\nMeasured separately on 2026-01-02 at commit abc1234, with 5 rounds, on two CPUs: `dns.memory`.\n"
-    assert (status, page) == (0, PAGE.replace("Memory | stale | stale |", "Memory | 16 MB | |").replace("\nstale\n", f"\nstale\n{note}"))
-    assert (tmp_path / "summary.md").read_text() == SUMMARY and not (tmp_path / "performance.svg").exists()
+def test_full_report_keeps_only_the_figures_of_optional_benchmarks(tmp_path):
+    text = PAGE.replace("| Memory |", "| Large | | | | `scale.cpu.million` |\n| Memory |")
+    assert report(tmp_path, [*DNS, MEMORY, result("scale.cpu.million", "46 s", "-", 1)], text=text)[0] == 0
+    status, page = report(tmp_path, [one | {"commit": "def5678"} for one in DNS], "--allow-missing", text=text)
+    assert status == 0 and "| Memory | not measured | | |" in page
+    assert "| Large | 46 s |" in page and "at commit abc1234: `scale.*`." in page
 
 
 def test_partial_report_attributes_each_row_to_its_latest_run(tmp_path):
-    page = report(tmp_path, [*DNS, MEMORY], "--partial")[1]
-    assert 'on two CPUs: "A query".' in (tmp_path / "summary.md").read_text()
-    page = report(tmp_path, [MEMORY | {"commit": "def5678"}], "--partial", text=page)[1]
-    assert re.findall(r"at commit (\w+).*: (.*)\.", page) == [("abc1234", "`dns.a-echo`; `dns.a`"), ("def5678", "`dns.memory`")]
+    assert "| Memory | not measured | | |" in report(tmp_path, DNS, "--partial")[1]
+    report(tmp_path, [MEMORY], "--partial")
+    page = report(tmp_path, [MEMORY | {"muster": "17 MB", "commit": "def5678", "machine": "four CPUs"}], "--partial")[1]
+    assert "| Knot | 4 µs |" in page and "| Memory | 17 MB |" in page
+    assert "at commit abc1234, except" in page and "at commit def5678, on four CPUs: `dns.memory`." in page
 
 
-def test_partial_report_rejects_a_row_with_some_results(tmp_path):
-    text = PAGE.replace("`dns.memory`", "`dns.memory`, `dns.update`")
-    assert report(tmp_path, [MEMORY], "--partial", text=text) == (1, text)
-
-
-def test_summary_has_the_chart_and_the_figures_without_targets(tmp_path):
+def test_summary_has_the_figures_without_targets(tmp_path):
     assert report(tmp_path, [*DNS, MEMORY])[0] == 0
     summary = (tmp_path / "summary.md").read_text()
-    assert "stale" not in summary and "(performance.svg)" in summary and "two CPUs" in summary
-    assert "| A query <!-- dns.a-echo --> | 4 µs | UDP echo: 2 µs |" in summary
+    assert "stale" not in summary and "two CPUs" in summary
+    assert "| A query <!-- dns.a-echo --> | 4 µs | UDP echo | 2 µs |" in summary
 
 
-def test_figures_in_the_manual_are_from_the_full_report():
-    full_report = (SOURCE / "bench/README.md").read_text()
-    cells = re.findall(r"^\|.* --> \| (.*) \|$", (SOURCE / "docs/reference/performance.md").read_text(), re.M)
-    figures = [figure.strip().rpartition(": ")[2] for row in cells for figure in re.split(r"[|;]", row) if figure.strip()]
-    assert len(figures) > 10
-    assert [figure for figure in figures if figure not in full_report] == [], "run bench/report instead of editing figures"
+def test_pages_and_chart_match_the_published_results(tmp_path):
+    files = [SOURCE / name for name in ("bench/README.md", "docs/reference/performance.md", "docs/reference/performance.svg")]
+    page, summary, _ = (shutil.copy(file, tmp_path) for file in files)
+    published = shutil.copy(SOURCE / "bench/published.json", tmp_path)
+    run(SOURCE / "bench/report", "--partial", "--results", published, "--page", page, "--summary", summary, check=True)
+    for file in files:
+        assert (tmp_path / file.name).read_text() == file.read_text(), "run bench/report instead of editing figures"
 
 
 @pytest.mark.parametrize("second, status, summary", [
