@@ -2,16 +2,20 @@
 
 Two daemons follow clusters of 1,000 and 10,000 VIPs, with ten tasks per VIP, and perform each operation in turn. An operation's
 excess growth is the ratio of their CPU times, divided by the ratio of their output sizes. All results are printed.
+
+`--only 'growth:trace|records'` measures the operations that match a regular expression, and `--only growth.routes:records` does so
+within one group. Such a run does not replace the group's saved result.
 """
 import collections
 import contextlib
+import re
 import statistics
 from collections.abc import Callable
 from typing import Any
 
 from growth import operations, outage, small_operations
 from growth.node import CHANGES_PER_SECOND, Node, running_node
-from growth.operations import Cost
+from growth.operations import EXEMPT, Cost
 
 Row: Any = None  # set by bench/run
 MAX_EXCESS = 2  # allows for deeper trees and more cache misses; a pass over the whole cluster approaches 10
@@ -35,28 +39,34 @@ def median_cost(measure: Callable[[], Cost], repeats: int) -> Cost:
     return sorted((measure() for _ in range(repeats)), key=lambda cost: cost.cpu_seconds)[repeats // 2]
 
 
+def is_selected(bench: Any, operation: str) -> bool:
+    return re.search(bench.only.partition(":")[2], operation) is not None
+
+
 def routes(bench: Any, node: Node) -> dict[str, Cost]:
-    return {url: median_cost(lambda: operations.route_cost(node, url, status), bench.size(REPEATS, 1)) for url, status in operations.route_urls()}
+    return {url: median_cost(lambda: operations.route_cost(node, url, status), bench.size(REPEATS, 1))
+            for url, status in operations.route_urls() if is_selected(bench, url)}
 
 
 def commands(bench: Any, node: Node) -> dict[str, Cost]:
     muster = bench.build_dir / "muster"
-    return {f"muster {line}": operations.command_cost(node, muster, line) for line in operations.command_lines(muster)}
+    return {f"muster {line}": operations.command_cost(node, muster, line) for line in operations.command_lines(muster)
+            if is_selected(bench, f"muster {line}")}
 
 
 def changes(bench: Any, node: Node) -> dict[str, Cost]:
-    return operations.change_costs(node, bench.size(CHANGES_PER_SECOND, 2))
+    return operations.change_costs(node, bench.size(CHANGES_PER_SECOND, 2), lambda kind: is_selected(bench, kind))
 
 
 GROUPS = {"growth.routes": routes, "growth.commands": commands, "growth.changes": changes}
-ROWS = [*GROUPS, *small_operations.COMPARISONS, *outage.OUTAGES]
+ROWS = [*GROUPS, *(exemption.row for exemption in EXEMPT.values()), *small_operations.COMPARISONS, *outage.OUTAGES]
 
 
 def excess_growth(small: Cost, large: Cost) -> float:
     return large.cpu_seconds / small.cpu_seconds / max(1, large.output_bytes / max(1, small.output_bytes))
 
 
-def measure_group(bench: Any, name: str, nodes: list[Node]) -> Any:
+def measure_group(bench: Any, name: str, nodes: list[Node]) -> list[Any]:
     pairs: dict[str, list[tuple[Cost, Cost]]] = collections.defaultdict(list)
     for _ in range(bench.rounds):
         costs = []
@@ -65,25 +75,35 @@ def measure_group(bench: Any, name: str, nodes: list[Node]) -> Any:
                 costs.append(GROUPS[name](bench, node))
         for operation in costs[0]:
             pairs[operation].append((costs[0][operation], costs[1][operation]))
-    excess = {}
+    rows, targeted = [], []
     for operation, samples in pairs.items():
         small, large = sorted(samples, key=lambda pair: excess_growth(*pair))[len(samples) // 2]
-        excess[operation] = excess_growth(small, large)
-        bench.note(f"{excess[operation]:5.1f}  {operation:50} {small.cpu_seconds * 1000:8.2f} -> {large.cpu_seconds * 1000:8.2f} ms  "
-                   f"{small.output_bytes:9,} -> {large.output_bytes:11,} bytes")
-    flagged = [f"`{operation}` {factor:.1f}×" for operation, factor in excess.items() if factor > MAX_EXCESS]
-    summary = f"{len(flagged)} of {len(excess)} flagged" + (f": {', '.join(flagged)}" if flagged else "")
-    bench.note(f"{name}: the median excess growth is {statistics.median(excess.values()):.1f}")
-    return Row(name, "highest excess growth, for ten times the cluster", summary, f"{MAX_EXCESS}×", max(excess.values()), MAX_EXCESS)
+        excess = excess_growth(small, large)
+        if exemption := EXEMPT.get(operation):
+            remark = f"  exempt: {exemption.reason}"
+            rows.append(Row(exemption.row, f"{exemption.label}, CPU with 10,000 VIPs", f"{large.cpu_seconds * 1000:,.1f} ms",
+                            f"{small.cpu_seconds * 1000:,.1f} ms", large.cpu_seconds / small.cpu_seconds, baseline="1,000 VIPs"))
+        else:
+            remark = "  FLAGGED" if excess > MAX_EXCESS else ""
+            targeted.append(excess)
+        bench.note(f"{excess:5.1f}  {operation:50} {small.cpu_seconds * 1000:8.2f} -> {large.cpu_seconds * 1000:8.2f} ms  "
+                   f"{small.output_bytes:9,} -> {large.output_bytes:11,} bytes{remark}")
+    if not targeted:
+        return rows
+    bench.note(f"{name}: the median excess growth is {statistics.median(targeted):.1f}")
+    summary = f"{sum(excess > MAX_EXCESS for excess in targeted)} of {len(targeted)}"
+    return [Row(f"{name}.selected" if ":" in bench.only else name, f"{name.partition('.')[2]} whose cost outgrows their output",
+                summary, "-", max(targeted), MAX_EXCESS), *rows]
 
 
 def run(bench: Any) -> list[Any]:
     bench.build("muster")
     rows = []
-    if groups := [name for name in GROUPS if bench.only in name]:
+    wanted = [row for row in ROWS if bench.only.partition(":")[0] in row]
+    if groups := [name for name in GROUPS if any(row.startswith(name) for row in wanted)]:
         vips = bench.size(1_000, 20)
         with contextlib.ExitStack() as stack:
             nodes = [stack.enter_context(running_node(bench, size, sections=ALL_FEATURES)) for size in (vips, 10 * vips)]
-            rows += [measure_group(bench, name, nodes) for name in groups]
+            rows += [row for name in groups for row in measure_group(bench, name, nodes)]
     rows += [outage.measure(bench, Row, name) for name in outage.OUTAGES if bench.only in name]
     return rows + [small_operations.compare(bench, Row, name) for name in small_operations.COMPARISONS if bench.only in name]

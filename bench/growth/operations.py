@@ -8,7 +8,7 @@ import pathlib
 import re
 import resource
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import yaml  # type: ignore[import]
 
@@ -20,7 +20,8 @@ from testkit.web import request
 ROUTE_URLS = {
     "/v1/vips": ["", "?vip=app7.marathon:80", "?vip=app7", "?since=0", "?since=0&first=10"],
     "/v1/tasks": ["", "?app=app7", "?vip=app7.marathon:80", "?id=app7.7", "?node=10.77.0.8"],
-    "/v1/apps": ["", "?nodes=all"],
+    "/v1/apps": ["", "?nodes=all", "?name=app7"],
+    "/v1/calls": ["", "?app=app7"],
     "/v1/diagnosis/app": ["?app=app7"],
     "/v1/diagnosis/vips": ["?vip=app7.marathon:80"],
     "/v1/records": ["?limit=100", "?contains=app7.marathon"],
@@ -37,7 +38,8 @@ COMMAND_ARGUMENTS = {
     "tasks": ["", "app7"],
     "records": ["", "app7.marathon"],
     "top": ["--count 1 --rows 10 --interval 1"],
-    "trace": ["app7", "app7.marathon:80"],
+    "calls": ["", "app7"],
+    "trace": ["app7", "/app7", "app7.marathon:80"],
     "resolve": ["app7.marathon.mesos"],
     "debug": ["--config CONFIG --output -"],
     "wait": ["app7 --timeout 1s"],
@@ -55,6 +57,22 @@ TIMEOUT_SECONDS = 120
 class Cost:
     cpu_seconds: float
     output_bytes: int = 1
+
+
+@dataclasses.dataclass
+class Exemption:
+    """An operation that may scan the whole cluster. Its figures have their own row, without a target."""
+    row: str
+    label: str
+    reason: str
+
+
+EXEMPT = {
+    "muster top --count 1 --rows 10 --interval 1": Exemption("growth.commands.top", "`muster top`", "it ranks all VIPs"),
+    "muster debug --config CONFIG --output -": Exemption("growth.commands.debug", "`muster debug`", "it lists the whole state, and then truncates it"),
+    "muster compare http://127.0.0.1:61421": Exemption("growth.commands.compare", "`muster compare`", "it compares all VIPs and names"),
+    "an agent leaves": Exemption("growth.changes.agent-leaves", "an agent leaves", "it is rare, and must find tasks whose last update was missed"),
+}
 
 
 def route_urls() -> Iterator[tuple[str, int]]:
@@ -111,12 +129,15 @@ def agent_events(number: int) -> tuple[Json, Json]:
     return {"type": "AGENT_ADDED", "agent_added": {"agent": agent}}, {"type": "AGENT_REMOVED", "agent_removed": {"agent_id": agent_id}}
 
 
-def change_costs(node: Node, count: int) -> dict[str, Cost]:
+def change_costs(node: Node, count: int, is_selected: Callable[[str], bool]) -> dict[str, Cost]:
     """Takes `count` tasks through each kind of change, and leaves the cluster as it was."""
     costs = {}
 
     def measure(kind: str, changes: list[list[Json]], extra_backends: int) -> None:
-        costs[kind] = Cost(node.change_seconds(changes))
+        if is_selected(kind):
+            costs[kind] = Cost(node.change_seconds(changes))
+        else:  # later changes depend on this one
+            node.change_seconds([[event for events in changes for event in events]])
         node.wait_for_backends(node.tasks + extra_backends)
 
     tasks = [node.new_task(app) for app in range(count)]
