@@ -14,6 +14,7 @@
 #include "daemon/lb/lb_module.hpp"
 #include "daemon/lb/listings.hpp"
 #include "daemon/state/cluster_state.hpp"
+#include "dns/core/listing.hpp"
 #include "dns/io/bypass_table.hpp"
 #include "host/notify.hpp"
 #include "host/port_owner.hpp"
@@ -32,6 +33,7 @@ constexpr Duration kResolvedInterval{30'000};  // each check runs resolvectl thr
 constexpr Duration kResolverInterval{8'000};
 /// After a new failure, which closes the gate, but may be due to a restart.
 constexpr Duration kResolverRecheckInterval{1'000};
+constexpr Duration kRecordSearchIdleTime{300'000};  // longer than usual polling intervals
 constexpr Duration kBypassInterval{2'000};
 constexpr Duration kQueuePollInterval{10};  // while names wait for the kernel
 
@@ -291,7 +293,7 @@ void DnsModule::add_routes(Router& router) {
   add_mesos_dns_routes(router, runtime_, state_, server_.get());
 }
 
-Reply DnsModule::list_records(const Request& request) const {
+Reply DnsModule::list_records(const Request& request) {
   if (server_ == nullptr) {
     return text_reply(404, "DNS is disabled on this node (dns.enabled = false)");
   }
@@ -299,10 +301,17 @@ Reply DnsModule::list_records(const Request& request) const {
   if (!limit) return text_reply(400, "limit: expected a number");
   const auto snapshot = server_->snapshot();
   if (!snapshot->complete()) return not_ready_reply(runtime_);
-  return {[snapshot, part = request.text("contains"), limit = *limit] {
-            return list_response(describe_records(*snapshot, part, limit));
+  if (record_search_ == nullptr) record_search_ = std::make_shared<dns::RecordSearch>();
+  records_requested_at_ = Clock::now();
+  return {[search = record_search_, snapshot, part = request.text("contains"), limit = *limit] {
+            const dns::Listing found = search->list(snapshot, part, limit);
+            return list_response(describe_records(found, snapshot->serial()));
           },
           Cost::listing};
+}
+
+void DnsModule::poll() {
+  if (Clock::now() >= records_requested_at_ + kRecordSearchIdleTime) record_search_.reset();
 }
 
 void DnsModule::add_status(api::Status& status, TimePoint /*now*/) const {

@@ -42,6 +42,7 @@ class DnsModule final : public Module {
   void stop();
 
   void add_routes(Router& router) override;
+  void poll() override;
   void reload() override;
   void add_status(api::Status& status, TimePoint now) const override;
   void check_health(HealthReport& report) override;
@@ -73,7 +74,7 @@ class DnsModule final : public Module {
   asio::awaitable<void> check_resolver(CheckRun& run);
   asio::awaitable<void> check_upstream_access(CheckRun& run);
   void bypass_conntrack(CheckRun& run);
-  Reply list_records(const Request& request) const;
+  Reply list_records(const Request& request);
 
   Runtime& runtime_;
   const ClusterState& state_;
@@ -89,6 +90,9 @@ class DnsModule final : public Module {
   std::string probe_error_;  // the result of probe_upstreams()
   bool forwards_to_resolved_ = false;
   TimePoint next_resolved_check_{};
+  /// Exists while /v1/records is in use. Only the thread `responses` calls it.
+  std::shared_ptr<dns::RecordSearch> record_search_;
+  TimePoint records_requested_at_{};
   LogOnce log_once_;
 };
 

@@ -2,7 +2,6 @@
 
 #include "daemon/http/responses.hpp"
 #include "dns/core/listing.hpp"
-#include "dns/core/zone_snapshot.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -51,13 +50,11 @@ api::DnsStatus dns_status(const dns::Server* server, const std::string& resolver
           .last_error = status.last_error.empty() ? resolver_error : status.last_error};
 }
 
-api::Records describe_records(const dns::ZoneSnapshot& zones, const std::string& part,
-                              std::size_t limit) {
-  const dns::Listing found = dns::list_records(zones, part, limit);
+api::Records describe_records(const dns::Listing& found, std::uint32_t serial) {
   const auto row = [](const dns::RecordView& record) {
     return api::Record{record.name, record.type, record.data};
   };
-  return {.serial = zones.serial(), .more = found.more, .records = convert_all(found.records, row)};
+  return {.serial = serial, .more = found.more, .records = convert_all(found.records, row)};
 }
 
 }  // namespace muster::daemon

@@ -7,6 +7,11 @@
 #include "daemon/health/health.hpp"
 #include "dns/io/server.hpp"
 
+namespace muster::dns {
+class RecordSearch;
+struct Listing;
+}  // namespace muster::dns
+
 // The DNS module's documents and health rules.
 namespace muster::daemon {
 
@@ -25,8 +30,7 @@ void check_dns(const DnsHealth& dns, HealthReport& report);
 
 /// `server` is null if DNS is disabled.
 api::DnsStatus dns_status(const dns::Server* server, const std::string& resolver_error);
-/// The body of /v1/records: up to `limit` records whose name contains `part`.
-api::Records describe_records(const dns::ZoneSnapshot& zones, const std::string& part,
-                              std::size_t limit);
+/// The body of /v1/records.
+api::Records describe_records(const dns::Listing& found, std::uint32_t serial);
 
 }  // namespace muster::daemon

@@ -80,6 +80,13 @@ class ZoneSnapshot {
     for (std::size_t i = 0; i < names.size(); ++i) visit(NodeView{names.node(i)});
   }
 
+  /// Returns true if `part` is the same object in `other`, which must have as many parts.
+  bool shares_part(const ZoneSnapshot& other, std::size_t part) const noexcept {
+    const auto& own = pages_[part / kPage];
+    const auto& theirs = other.pages_[part / kPage];
+    return own == theirs || own->shards[part % kPage] == theirs->shards[part % kPage];
+  }
+
   /// Every node, in no particular order.
   template <class Visit>
   void for_each(Visit visit) const {
