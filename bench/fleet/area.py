@@ -1,7 +1,7 @@
 """Compares the cost per node in clusters of 20 and 100 real daemons: bench/run fleet
 
 Each cluster is measured once in each scenario: idle, during a rolling restart of 20 tasks, through a master failover, and with 20 apps
-that crash every 10 seconds. Clients on all nodes call a VIP throughout. The busiest node is the one with the highest value of a figure.
+that crash every 15 seconds. Clients on all nodes call a VIP throughout. The busiest node is the one with the highest value of a figure.
 No node joins during a measurement. 100 daemons need most of two cores, so the machine must be otherwise idle.
 """
 import dataclasses
@@ -28,7 +28,8 @@ ROWS = [*USAGE_ROWS, *FAILURE_ROWS]
 class Outcome:
     nodes: int
     usage: dict[str, dict[int, Usage]]  # by scenario and node
-    false_deaths: int
+    false_deaths: int  # each node that declares a death counts
+    stalls: int  # a gossip thread ran over 250 ms late, which indicates an overloaded machine
     requests: int
     failed_requests: int
 
@@ -55,8 +56,9 @@ def measure_cluster(bench: Any, nodes: int, scenarios: list[str]) -> Outcome:
             note_traffic(bench, usage[name], fleet.cluster.publisher())
     for failure in fleet.clients.failures[:10]:
         bench.note(f"failed request from {failure}")
+    events -= initial_events
     # No daemon stops, so every verdict of a failure detector is false.
-    return Outcome(nodes, usage, events["verdict"] - initial_events["verdict"], fleet.clients.requests, len(fleet.clients.failures))
+    return Outcome(nodes, usage, events["verdict"], events["late"], fleet.clients.requests, len(fleet.clients.failures))
 
 
 def usage_row(name: str, small: Outcome, large: Outcome) -> Any:
@@ -70,7 +72,8 @@ def usage_row(name: str, small: Outcome, large: Outcome) -> Any:
 def failure_rows(small: Outcome, large: Outcome) -> list[Any]:
     deaths, failed = small.false_deaths + large.false_deaths, small.failed_requests + large.failed_requests
     sizes = f"{small.nodes} and {large.nodes} nodes"
-    return [Row("fleet.false-deaths", f"live nodes declared dead, {sizes}", str(deaths), "0", deaths, 0),
+    return [Row("fleet.false-deaths", f"false failure verdicts, {sizes}", str(deaths), "0", deaths, 0,
+                details=f"{small.stalls + large.stalls:,} daemon stalls of over 250 ms"),
             Row("fleet.connections", f"failed VIP connections, {sizes}", f"{failed} of {small.requests + large.requests:,}", "0", failed, 0)]
 
 

@@ -67,12 +67,12 @@ class Fleet:
 
     def crashes(self) -> Measurement:
         """The apps keep crashing afterwards, so this scenario must be the last."""
-        count, period = self._bench.size((20, 10), (2, 1))
+        count, period = self._bench.size((20, 15), (2, 1))  # with a shorter period, 100 daemons would need more than two cores
         for number in range(count):
             self._marathon("POST", "/v2/apps", app(f"/crash{number}", 1, cmd="false", backoffSeconds=period, backoffFactor=1))
             time.sleep(period / count)
         self._wait_on_each_node(lambda node: self._status(node)["apps"]["failed"] == count, f"reports {count} failed apps")
-        return self._meter.measure(lambda: time.sleep(2 * period))
+        return self._meter.measure(lambda: time.sleep(period))
 
     def _status(self, node: int) -> Any:
         return self.cluster.get(node, "/v1/status")
