@@ -2,6 +2,7 @@
 import contextlib
 import json
 import pathlib
+import re
 import socket
 import tempfile
 import time
@@ -109,6 +110,9 @@ def running_node(bench: Any, vips: int, backends: int = BACKENDS, protocol: str 
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="muster-growth."))
         with Namespace():
             ip("route add local 10.77.0.0/16 dev lo")
+            # Otherwise, `muster trace` waits seconds for the system resolver, and the daemon's periodic work counts as its cost.
+            for server in set(re.findall(r"^nameserver\s+(10\.[\d.]+)", pathlib.Path("/etc/resolv.conf").read_text(), re.M)):
+                ip(f"route add unreachable {server}")
             handle = stack.enter_context(open(netns.CURRENT_PATH))
             for port in ports:
                 stack.enter_context(socket.create_server(("", port), backlog=4096))
