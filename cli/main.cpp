@@ -41,6 +41,7 @@
 #include "host/only_one.hpp"
 #include "lb/io/balancer.hpp"
 #include "lb/io/driver_choice.hpp"
+#include "lb/io/nft/driver.hpp"
 #include "network/io/bgp/vip_lease.hpp"
 #include "network/io/overlay/removal.hpp"
 
@@ -106,7 +107,10 @@ cli::KernelView look_into_kernel(const Vip& vip, const std::string& name,
                                  const config::Config::Lb& given) {
   const lb::DriverConfig config = config::driver_config(given);
   cli::KernelView view;
-  const auto made = lb::make_driver(name, config.table, given.ipset_helper);
+  // The bpf driver keeps the same tables as the nft driver.
+  const Result<std::unique_ptr<lb::Driver>> made =
+      name == "nft" || name == "bpf" ? lb::make_nft_vip_reader(config.table, vip)
+                                     : lb::make_driver(name, config.table, given.ipset_helper);
   if (!made) {
     view.problem = "cannot read the kernel state: " + made.error().message();
     return view;

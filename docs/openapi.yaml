@@ -209,6 +209,10 @@ paths:
           in: query
           description: With `all`, the records include the refused connections of all nodes.
           schema: {type: string, enum: [all]}
+        - name: name
+          in: query
+          description: Comma-separated values of `name` to select. Ignored with `nodes=all`.
+          schema: {type: string}
         - $ref: "#/components/parameters/If-None-Match"
       responses:
         "200":

@@ -1,7 +1,6 @@
 // `muster calls`: the service map.
 
 #include <algorithm>
-#include <functional>
 #include <string>
 
 #include "api/queries.hpp"
@@ -82,13 +81,15 @@ std::string show_omissions(const api::Calls& map) {
   return lines.empty() ? lines : '\n' + lines;
 }
 
-api::Calls with_app_ids(api::Calls map, const AppIds& id_of) {
+api::Calls with_app_ids(api::Calls map, const Target& target) {
+  std::vector<std::string*> names;
   for (api::Call& call : map.calls) {
-    if (call.kind != "process" && call.kind != "edge") call.from = id_of(call.from);
-    std::ranges::transform(call.apps, call.apps.begin(), std::cref(id_of));
+    if (call.kind != "process" && call.kind != "edge") names.push_back(&call.from);
+    for (std::string& app : call.apps) names.push_back(&app);
   }
   api::Strings selected = *map.apps;
-  std::ranges::transform(selected, selected.begin(), std::cref(id_of));
+  for (std::string& app : selected) names.push_back(&app);
+  replace_with_app_ids(target, names);
   map.apps = std::move(selected);
   return map;
 }
@@ -103,7 +104,7 @@ int calls(const Target& target, const std::string& name) {
   if (target.json) {
     print_json(*response);
   } else {
-    const auto map = with_app_ids(api::from_json<api::Calls>(*response), AppIds{target});
+    const auto map = with_app_ids(api::from_json<api::Calls>(*response), target);
     print((name.empty() ? show_all_calls(map) : show_calls_of_app(map)) + show_omissions(map));
   }
   return kGood;

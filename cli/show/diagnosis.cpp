@@ -1,6 +1,8 @@
 #include "cli/show/diagnosis.hpp"
 
 #include <algorithm>
+#include <map>
+#include <set>
 
 #include "base/text.hpp"
 #include "cli/table.hpp"
@@ -22,6 +24,23 @@ Result<Document, AskError> fetch_diagnosis(const Target& target, const std::stri
     error.line = error.said;
   }
   return error;
+}
+
+/// Returns the requests that together list the apps with these names.
+std::vector<std::string> app_list_paths(const std::set<std::string>& names) {
+  constexpr std::size_t kMaxBytes = 2'000;  // twice this is within the server's header limit
+  const auto is_reserved = [](unsigned char c) { return c == ',' || c < ' ' || c == '\x7F'; };
+  std::vector<std::string> paths;
+  for (const std::string& name : names) {
+    const std::string item = escaped(name);
+    if (item.size() > kMaxBytes || std::ranges::any_of(name, is_reserved)) return {"/v1/apps"};
+    if (paths.empty() || paths.back().size() > kMaxBytes) {
+      paths.push_back("/v1/apps?name=" + item);
+    } else {
+      paths.back() += ',' + item;
+    }
+  }
+  return paths;
 }
 
 }  // namespace
@@ -71,14 +90,24 @@ std::string describe_failed_clients(const api::AppHealth& health, std::size_t ma
          some_of(health.callers, max_callers);
 }
 
-AppIds::AppIds(const Target& target) {
-  for (const api::AppSummary& app : fetch_or_empty<api::Apps>(target, "/v1/apps")) {
-    ids_.emplace(app.name, app.id);
+void replace_with_app_ids(const Target& target, const std::vector<std::string*>& names) {
+  std::set<std::string> wanted;
+  for (const std::string* name : names) {
+    if (!name->empty()) wanted.insert(*name);
   }
-}
-
-std::string AppIds::operator()(const std::string& name) const {
-  return ids_.count(name) == 1 ? ids_.find(name)->second : name;
+  std::map<std::string, std::set<std::string>> ids;
+  for (const std::string& path : app_list_paths(wanted)) {
+    bool is_unfiltered = false;  // releases before 0.6.0 ignore `name`
+    for (const api::AppSummary& app : fetch_or_empty<api::Apps>(target, path)) {
+      const bool is_new = ids[app.name].insert(app.id).second;
+      is_unfiltered = is_unfiltered || !is_new || !wanted.contains(app.name);
+    }
+    if (is_unfiltered) break;
+  }
+  for (std::string* name : names) {
+    const auto found = ids.find(*name);
+    if (found != ids.end() && found->second.size() == 1) *name = *found->second.begin();
+  }
 }
 
 }  // namespace muster::cli

@@ -2,9 +2,9 @@
 
 // Requests and words the daemon's diagnoses. The commands derive no verdicts of their own.
 
-#include <map>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "api/app.hpp"
 #include "cli/ask.hpp"
@@ -37,16 +37,9 @@ std::string describe_usable(std::uint64_t usable, std::uint64_t total, const cha
 /// Returns "60 connections refused, from /shop", or an empty string if no client fails.
 std::string describe_failed_clients(const api::AppHealth& health, std::size_t max_callers);
 
-/// Translates the names in /v1/calls and /v1/policy (`db.blue`) to app IDs (`/blue/db`).
-class AppIds {
- public:
-  explicit AppIds(const Target& target);
-  /// Returns the name itself if it is unknown or ambiguous.
-  std::string operator()(const std::string& name) const;
-
- private:
-  std::multimap<std::string, std::string> ids_;
-};
+/// Replaces names from /v1/calls and /v1/policy (`db.blue`) with app IDs (`/blue/db`). It keeps
+/// the names that are unknown or ambiguous.
+void replace_with_app_ids(const Target& target, const std::vector<std::string*>& names);
 
 inline constexpr std::string_view kDryRunNotice =
     "planned only: load balancing is disabled on this node (lb.enabled = false)\n";

@@ -37,6 +37,14 @@ std::string explain_missing_vip(const api::App& app) {
          ":80 to one of its ports, not to the app";
 }
 
+Result<boost::json::value, AskError> ask_with_vip_filter(const Target& target,
+                                                         std::string_view name) {
+  auto response = ask_daemon(target, "/v1/vips?vip=" + escaped(name));
+  constexpr unsigned kBadRequest = 400;  // the name has control characters
+  if (response || response.error().status != kBadRequest) return response;
+  return boost::json::value(boost::json::array_kind);
+}
+
 }  // namespace
 
 std::string label_of(const api::Vip& vip) {
@@ -58,11 +66,20 @@ api::Vips find_vips(const api::Vips& vips, std::string_view name) {
   return found;
 }
 
+Result<boost::json::value, AskError> ask_for_matching_vips(const Target& target,
+                                                           std::string_view name) {
+  auto response = ask_with_vip_filter(target, name);
+  const std::string host = VipQuery::parse(name).host;
+  if (!response || *response != boost::json::array{} || IpAddress::parse(host)) return response;
+  // The daemon omits matches without a framework if the exact name exists on another port.
+  const auto other_ports = ask_with_vip_filter(target, host);
+  const bool may_hide_match = other_ports && *other_ports != boost::json::array{};
+  return may_hide_match ? ask_daemon(target, "/v1/vips") : response;
+}
+
 Result<boost::json::value, AskError> ask_for_vips(const Target& target, std::string_view name) {
-  auto response = ask_daemon(target, "/v1/vips?vip=" + escaped(name));
-  constexpr unsigned kBadRequest = 400;  // the name has control characters
-  const bool has_no_match =
-      response ? *response == boost::json::array{} : response.error().status == kBadRequest;
+  auto response = ask_with_vip_filter(target, name);
+  const bool has_no_match = response && *response == boost::json::array{};
   return has_no_match ? ask_daemon(target, "/v1/vips") : response;
 }
 
@@ -129,6 +146,10 @@ std::string why_no_vip(const Target& target, const api::Vips& vips, std::string_
     if (const auto app = fetch_app(target, candidate)) return explain_missing_vip(*app);
   }
   return no_such_vip(vips, name);
+}
+
+std::string why_no_vip(const Target& target, std::string_view name) {
+  return why_no_vip(target, fetch_or_empty<api::Vips>(target, "/v1/vips"), name);
 }
 
 }  // namespace muster::cli

@@ -18,6 +18,9 @@ std::string label_of(const api::Vip& vip);
 /// ones.
 api::Vips find_vips(const api::Vips& vips, std::string_view name);
 
+/// Requests only the VIPs that match `name`.
+Result<boost::json::value, AskError> ask_for_matching_vips(const Target& target,
+                                                           std::string_view name);
 /// Requests the VIPs that match `name`. If there are none, it requests all VIPs, for suggestions.
 Result<boost::json::value, AskError> ask_for_vips(const Target& target, std::string_view name);
 
@@ -34,5 +37,7 @@ std::vector<std::string> candidate_apps(const api::Vips& vips, std::string_view 
 
 /// Explains why no VIP has this name. The node may have no state yet, or the name is an app's.
 std::string why_no_vip(const Target&, const api::Vips& vips, std::string_view name);
+/// The same, but it first requests all VIPs.
+std::string why_no_vip(const Target& target, std::string_view name);
 
 }  // namespace muster::cli

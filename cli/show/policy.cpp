@@ -94,15 +94,14 @@ std::string show_policy(const api::Policy& policy) {
   return problems.empty() ? out : out + '\n' + problems;
 }
 
-api::Policy with_app_ids(api::Policy policy, const AppIds& id_of) {
-  for (api::PolicyApp& app : policy.apps) app.app = id_of(app.app);
-  for (std::string& app : policy.unprotected) app = id_of(app);
+api::Policy with_app_ids(api::Policy policy, const Target& target) {
+  std::vector<std::string*> names;
   for (auto* list : {&policy.denied, &policy.local_callers}) {
-    for (api::PolicyDenial& denial : *list) {
-      denial.from = id_of(denial.from);
-      denial.to = id_of(denial.to);
-    }
+    for (api::PolicyDenial& denial : *list) names.insert(names.end(), {&denial.from, &denial.to});
   }
+  for (api::PolicyApp& app : policy.apps) names.push_back(&app.app);
+  for (std::string& app : policy.unprotected) names.push_back(&app);
+  replace_with_app_ids(target, names);
   return policy;
 }
 
@@ -115,7 +114,7 @@ int policy(const Target& target) {
   if (target.json) {
     print_json(*response);
   } else {
-    print(show_policy(with_app_ids(document, AppIds{target})));
+    print(show_policy(with_app_ids(document, target)));
   }
   return document.problems.empty() ? kGood : kTrouble;
 }
@@ -130,7 +129,7 @@ int suggest_policy(const Target& target, const std::string& app) {
     print_json(*response);
     return kGood;
   }
-  const auto document = with_app_ids(api::from_json<api::Policy>(*response), AppIds{target});
+  const auto document = with_app_ids(api::from_json<api::Policy>(*response), target);
   print("\"MUSTER_ALLOW\": \"" + printable(*document.suggestion) + "\"\n");
   const std::string notes = show_evidence(document) + show_policy_problems(document);
   for (const std::string_view line : split(notes, "\n")) complain(std::string{line});

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <functional>
 #include <optional>
 #include <random>
 #include <set>
@@ -27,6 +28,8 @@ namespace muster::cli {
 namespace {
 
 using api::BackendState;
+/// Returns an error message. It is called only on failure, because suggestions need all VIPs.
+using ErrorText = std::function<std::string()>;
 
 constexpr std::size_t kMaxTracedVips = 4;  // addresses of one app
 constexpr std::size_t kMaxRequests = 16;   // to the backends of a VIP, or to edge nodes
@@ -281,22 +284,22 @@ std::optional<api::Task> find_task(const Target& target, const Endpoint& endpoin
 
 /// Traces a task, a container or an external server. `unknown` is the error if it is none of them.
 int trace_server(const Target& target, const Url& url, bool sends_request, ContainerTracer& ways,
-                 const std::string& unknown) {
+                 const ErrorText& unknown) {
   const bool has_port = sends_request || url.has_port;
   const auto literal = IpAddress::parse(trim(url.host, "[]"));
   // Any other address is probably a mistyped VIP, or is meant for this node's ingress.
   if (literal && !ways.is_container_address(*literal) && !find_task(target, {*literal, url.port}) &&
       (!sends_request || literal->is_loopback() ||
        std::ranges::count(local_addresses(), *literal) > 0)) {
-    return complain(unknown);
+    return complain(unknown());
   }
   TraceReport steps{target.json};
   check_node(target, Traffic::other, steps);
   const auto address = check_lookup(target, url.host, steps);
   if (!address) {
     steps.finish();
-    if (!sends_request) return complain(unknown);
-    return complain("cannot resolve " + url.host + ". If it is an ingress host: " + unknown);
+    if (!sends_request) return complain(unknown());
+    return complain("cannot resolve " + url.host + ". If it is an ingress host: " + unknown());
   }
   const Endpoint server{*address, url.port};
   if (has_port && check_node_policy(target, {to_string(server)}, "tcp", Verdict::bad, steps)) {
@@ -327,7 +330,7 @@ int trace_server(const Target& target, const Url& url, bool sends_request, Conta
 
 /// Traces a URL or a host that is not a VIP. `no_vip` explains that, unless it is a URL.
 int trace_host(const Target& target, const Url& url, bool sends_request, ContainerTracer& ways,
-               const std::string& no_vip) {
+               const ErrorText& no_vip) {
   const bool is_address = IpAddress::parse(trim(url.host, "[]")).has_value();
   const api::App owner = is_address ? api::App{} : fetch_host_owner(target, url.host);
   // A bare host name is for the ingress only if an app declares it.
@@ -335,7 +338,7 @@ int trace_host(const Target& target, const Url& url, bool sends_request, Contain
   const auto traced = trace_route(target, url);
   if (traced) return *traced;
   if (!owner.app.empty()) return trace_virtual_host(target, owner, url);
-  return trace_server(target, url, true, ways, traced.error());
+  return trace_server(target, url, true, ways, [&traced] { return traced.error(); });
 }
 
 /// Returns the failing app that declared this VIP before its tasks ended, or an empty string.
@@ -375,7 +378,7 @@ int trace(const Target& target, const TraceOptions& options) {
   }
   const std::string name =
       is_url(what) ? url->host + ':' + std::to_string(url->port.number()) + "/tcp" : what;
-  const auto response = ask_for_vips(target, name);
+  const auto response = ask_for_matching_vips(target, name);
   if (!response && !(is_url(what) && is_address)) return complain(target, response.error());
   const auto vips = response ? api::from_json<api::Vips>(*response) : api::Vips{};
   const auto found = find_vips(vips, name);
@@ -383,9 +386,9 @@ int trace(const Target& target, const TraceOptions& options) {
   if (const std::string owner = former_owner(target, name); !owner.empty()) {
     if (const auto app = fetch_app(target, owner)) return trace_app(target, options, *app, ways);
   }
-  const std::string no_vip = unknown_app.empty() ? why_no_vip(target, vips, name) : unknown_app;
+  const auto no_vip = [&] { return unknown_app.empty() ? why_no_vip(target, name) : unknown_app; };
   if (!url || has_vip_domain || (!is_address && url->host.find('.') == std::string::npos)) {
-    return complain(no_vip);
+    return complain(no_vip());
   }
   return trace_host(target, *url, is_url(what), ways, no_vip);
 }

@@ -71,8 +71,9 @@ void add_policy_step(const std::string& from, const std::string& protocol,
 
 bool check_node_policy(const Target& target, const std::vector<std::string>& endpoints,
                        const std::string& protocol, Verdict denied, TraceReport& report) {
+  if (endpoints.empty()) return false;
   const auto status = fetch_or_empty<api::Status>(target, "/v1/status");
-  if (!status.policy || status.node.addresses.empty() || endpoints.empty()) return false;
+  if (!status.policy || status.node.addresses.empty()) return false;
   const auto checked = std::span{endpoints}.first(std::min(endpoints.size(), kMaxPolicyBackends));
   const auto response = fetch_or_empty<api::PolicyVerdicts>(
       target, "/v1/policy/verdicts?from=" + escaped(status.node.addresses.front()) +
@@ -91,11 +92,11 @@ bool check_node_policy(const Target& target, const std::vector<std::string>& end
 }
 
 int trace_policy(const Target& target, const std::string& from, const std::string& destination) {
-  const auto vips_response = ask_for_vips(target, destination);
+  const auto vips_response = ask_for_matching_vips(target, destination);
   if (!vips_response) return complain(target, vips_response.error());
   const auto vips = api::from_json<api::Vips>(*vips_response);
   const auto destinations = policy_destinations(vips, destination);
-  if (destinations.empty()) return complain(why_no_vip(target, vips, destination));
+  if (destinations.empty()) return complain(why_no_vip(target, destination));
   TraceReport report{target.json};
   check_node(target, Traffic::other, report);
   report.skip("real connections, because the verdicts come from the labels");

@@ -177,6 +177,29 @@ bool belongs_to_app(const AppPort& port, const ServedPort& served, const std::st
          });
 }
 
+/// Returns true if a task with this ID prefix may serve a port that is not named after `app`, as in
+/// a pod or a deployment group.
+bool may_serve_other_ports(const cluster::Table& view, const std::string& app,
+                           const std::string& prefix) {
+  const auto is_group = [](const auto& label) { return label.first.ends_with("DEPLOYMENT_GROUP"); };
+  const std::string start = prefix + '.';
+  for (const auto& framework : view.frameworks()) {
+    for (auto row = view.rows().lower_bound({framework.first, TaskId{prefix}});
+         row != view.rows().end() && row->first.framework == framework.first &&
+         row->first.task.str().compare(0, start.size(), start) <= 0;
+         ++row) {
+      if (!row->second.visible || task_prefix(row->first.task) != prefix) continue;
+      const Task task = row->second.value->task();
+      if ((task.app ? task.app->id : app_id_of(task)) != app) return true;
+      if (std::ranges::any_of(*task.edge_labels, is_group) ||
+          std::ranges::any_of(task.app->labels, is_group)) {
+        return true;
+      }
+    }
+  }
+  return false;
+}
+
 api::RouteOverride describe_override(const edge::Override& route) {
   return {route.affected.app, route.by.app,
           "HAPROXY_" + std::to_string(route.by.index) + '_' + route.label};
@@ -377,7 +400,11 @@ void describe_app_routes(const edge::Edge& edge, const edge::CertificateWatch& c
   context.certificates = describe_certificates(certificates, edge.apps());
   context.shadowed = shadowed_routes(edge);
   const std::string prefix = task_prefix(app);
-  for (const auto& [port, served] : edge.apps().ports()) {
+  const auto& ports = edge.apps().ports();
+  const bool needs_scan = may_serve_other_ports(view, app, prefix);
+  const auto end = needs_scan ? ports.end() : ports.lower_bound({app + 'A'});  // follows '@'
+  for (auto entry = needs_scan ? ports.begin() : ports.lower_bound({app}); entry != end; ++entry) {
+    const auto& [port, served] = *entry;
     if (!belongs_to_app(port, served, app, prefix)) continue;
     api::EdgeApp described = diagnose_port(edge, view, context, port, served);
     if (described.status.is_ok() && errors.contains(port)) described.status = errors.at(port);

@@ -126,6 +126,10 @@ std::string encode_report(std::vector<NodeCall> calls, std::uint64_t omitted,
 
 CallNames::CallNames(std::shared_ptr<const lb::AddressBook> known) : book{std::move(known)} {
   for (const auto& [vip, called] : book->vips()) vips.emplace(vip_label(called.label), &called);
+  for (const std::string& app : book->apps()) apps.emplace(ascii_lower(app), app);
+  for (const auto& [label, called] : vips) {
+    for (const std::string& app : called->apps) labels_by_app.emplace(app, label);
+  }
 }
 
 void CallTable::add(const std::string& node, std::string_view text) {
@@ -158,24 +162,27 @@ void CallTable::add(const std::string& node, std::string_view text) {
 
 NameMatches CallTable::find(std::string_view text, const CallNames& known) const {
   const std::string wanted = bare_name(text);
-  std::set<std::string> names = known.book->apps();
+  std::set<std::string> names;
   for (const auto& [key, row] : rows_) {
     if (!key.from.empty()) names.insert(key.from);
     names.insert(row.apps.begin(), row.apps.end());  // an app may have no tasks left
   }
   NameMatches matches;
   const auto take = [&](const std::string& name) {
+    for (auto [app, end] = known.apps.equal_range(name); app != end; ++app) {
+      matches.names.emplace(app->second);
+    }
     for (const std::string& one : names) {
       if (ascii_lower(one) == name) matches.names.insert(one);
     }
   };
   take(wanted);
   if (!matches.names.empty()) return matches;
-  std::map<std::string, std::string> shown;  // display names, by their lower-case form
-  for (const auto& [label, called] : known.vips) {
-    const std::string host = host_of(label);
-    if (host == wanted) matches.names.insert(called->apps.begin(), called->apps.end());
-    shown.emplace(host, host);
+  const std::string prefix = wanted + ':';
+  for (auto vip = known.vips.lower_bound(prefix);
+       vip != known.vips.end() && vip->first.starts_with(prefix); ++vip) {
+    const std::set<std::string>& apps = vip->second->apps;
+    if (host_of(vip->first) == wanted) matches.names.insert(apps.begin(), apps.end());
   }
   if (const auto address = IpAddress::parse(wanted)) {
     for (const auto& [vip, called] : known.book->vips()) {
@@ -190,6 +197,9 @@ NameMatches CallTable::find(std::string_view text, const CallNames& known) const
     take(wanted.substr(0, dot));
   }
   if (!matches.names.empty()) return matches;
+  std::map<std::string, std::string> shown;  // display names, by their lower-case form
+  for (const auto& vip : known.vips) shown.emplace(host_of(vip.first), host_of(vip.first));
+  names.insert(known.book->apps().begin(), known.book->apps().end());
   std::vector<std::string> typed;
   for (const std::string& name : names) shown.emplace(ascii_lower(name), name);
   typed.reserve(shown.size());
@@ -238,9 +248,16 @@ api::Calls CallTable::describe(const CallNames& known, const std::set<std::strin
   }
   out.more = more_;
   if (about.empty()) return out;
+  std::set<std::string> labels;
+  for (const std::string& app : about) {
+    for (auto [label, end] = known.labels_by_app.equal_range(app); label != end; ++label) {
+      labels.insert(label->second);
+    }
+  }
   std::vector<api::CalledVip> vips;
-  for (const auto& [label, called] : known.vips) {
-    if (has_any(called->apps, about)) vips.push_back({label, called->has_healthy_backend});
+  vips.reserve(labels.size());
+  for (const std::string& label : labels) {
+    vips.push_back({label, known.vips.at(label)->has_healthy_backend});
   }
   out.apps = strings(about);
   out.vips = std::move(vips);

@@ -45,6 +45,8 @@ struct CallNames {
   explicit CallNames(std::shared_ptr<const lb::AddressBook> known);
   std::shared_ptr<const lb::AddressBook> book;
   std::map<std::string, const lb::AddressBook::VipInfo*> vips;  // by vip_label()
+  std::multimap<std::string, std::string_view> apps;            // by their lower-case names
+  std::multimap<std::string_view, std::string> labels_by_app;
 };
 
 /// The result of looking up a name.

@@ -59,7 +59,7 @@ asio::awaitable<Reply> query_calls(ClusterQueries* queries, const LocalCalls* ca
 void add_calls_route(Router& router, const QueryModule::Dependencies& modules, LocalCalls& calls) {
   ClusterQueries& queries = modules.gossip.queries();
   queries.add(kCallsTopic, [&modules, &calls](const std::string&, ClusterQueries::Respond respond) {
-    calls.report(modules.state.view(), std::move(respond));
+    calls.report(modules.state.view(), modules.state.revision(), std::move(respond));
   });
   router.get("/v1/calls", {.needs_state = true}, [&queries, &calls](const Request& request) {
     return metrics::work_after([&queries, &calls, app = request.text("app")] {

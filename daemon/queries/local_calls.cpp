@@ -29,16 +29,19 @@ std::shared_ptr<const CallNames> LocalCalls::names() const {
   return names_;
 }
 
-void LocalCalls::report(const cluster::Table& view,
+void LocalCalls::report(const cluster::Table& view, std::uint64_t revision,
                         std::function<void(std::optional<std::string>)> respond) {
   if (worker_ == nullptr) worker_ = std::make_unique<NamedPool>("calls");
   requested_at_ = Clock::now();
   std::shared_ptr<Input> input;
   if (requested_at_ >= next_refresh_.load()) {
     input = std::make_shared<Input>();
-    input->tasks = view.list();
-    input->vips.reserve(view.vips().size());
-    for (const auto& [name, vip] : view.vips()) input->vips.push_back(vip);
+    input->has_view = std::exchange(cached_revision_, revision) != revision;
+    if (input->has_view) {
+      input->tasks = view.list();
+      input->vips.reserve(view.vips().size());
+      for (const auto& [name, vip] : view.vips()) input->vips.push_back(vip);
+    }
     for (const Source& source : sources_) input->readers.push_back(source());
     next_refresh_ = TimePoint::max();  // until refresh() has measured its cost
   }
@@ -53,6 +56,7 @@ void LocalCalls::release_if_idle() {
   if (requested_at_ == TimePoint{} || now < requested_at_ + kCallCacheTime) return;
   if (now < next_refresh_.load()) return;  // until then, a request needs the cached report
   requested_at_ = {};
+  cached_revision_.reset();
   boost::asio::post(*worker_, [this] { release(); });
 }
 
@@ -69,11 +73,12 @@ void LocalCalls::release() {
 std::shared_ptr<const CallNames> LocalCalls::update_names(const Input& input) {
   std::vector<IpAddress> addresses = local_addresses();
   auto previous = names();  // may be large, so it is freed after unlocking
-  if (previous && input.tasks == tasks_ && input.vips == vips_ && addresses == addresses_) {
+  if (input.has_view && (input.tasks != tasks_ || input.vips != vips_)) {
+    tasks_ = input.tasks;
+    vips_ = input.vips;
+  } else if (previous && addresses == addresses_) {
     return previous;
   }
-  tasks_ = input.tasks;
-  vips_ = input.vips;
   addresses_ = std::move(addresses);
   lb::AddressBook::Tasks tasks;
   tasks.reserve(tasks_.size());

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <atomic>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -33,7 +34,9 @@ class LocalCalls {
 
   void add_source(Source source) { sources_.push_back(std::move(source)); }
   /// Calls `respond` with encode_report()'s text on the worker thread, within about 0.1 s.
-  void report(const cluster::Table& view, std::function<void(std::optional<std::string>)> respond);
+  /// `revision` must change whenever the view does.
+  void report(const cluster::Table& view, std::uint64_t revision,
+              std::function<void(std::optional<std::string>)> respond);
   /// Returns the names that the last report used, or null if there is no recent report.
   std::shared_ptr<const CallNames> names() const;
   /// Frees the cached data once requests have stopped. Call it periodically.
@@ -42,6 +45,7 @@ class LocalCalls {
  private:
   using Tasks = std::vector<cluster::StoredTask::Ptr>;
   struct Input {
+    bool has_view = false;  // otherwise, the tasks and VIPs of the last refresh still apply
     Tasks tasks;
     lb::AddressBook::Allocations vips;
     std::vector<Reader> readers;
@@ -52,7 +56,8 @@ class LocalCalls {
   std::shared_ptr<const CallNames> update_names(const Input& input);
 
   std::vector<Source> sources_;
-  TimePoint requested_at_{};  // unset if nothing is cached
+  TimePoint requested_at_{};                      // unset if nothing is cached
+  std::optional<std::uint64_t> cached_revision_;  // of the view that the worker has
   std::atomic<TimePoint> next_refresh_{TimePoint{}};
   mutable std::mutex mutex_;
   std::shared_ptr<const CallNames> names_;  // guarded by mutex_

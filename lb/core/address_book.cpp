@@ -89,9 +89,11 @@ const AddressBook::VipInfo* AddressBook::find_vip(const Vip& vip) const {
 }
 
 bool AddressBook::has_vips(Protocol protocol, Family family) const noexcept {
-  return std::ranges::any_of(vips_, [&](const auto& entry) {
-    return entry.first.protocol == protocol && entry.first.endpoint.address.family() == family;
-  });
+  const auto lowest =
+      family == Family::v4 ? IpAddress{IpAddress::V4{}} : IpAddress{IpAddress::V6{}};
+  const auto next = vips_.lower_bound({protocol, {lowest, *Port::from(1)}});
+  return next != vips_.end() && next->first.protocol == protocol &&
+         next->first.endpoint.address.family() == family;
 }
 
 const std::string* AddressBook::app_at_address(const IpAddress& address) const {

@@ -43,8 +43,9 @@ bool is_recent(const ActiveVips& read) {
 
 class NftDriver final : public Driver {
  public:
-  NftDriver(const std::string& table, std::unique_ptr<netlink::Source> source)
-      : source_{std::move(source)} {
+  NftDriver(const std::string& table, std::unique_ptr<netlink::Source> source,
+            std::optional<Vip> only_vip = {})
+      : source_{std::move(source)}, only_vip_{only_vip} {
     config_.table = table;
   }
 
@@ -114,6 +115,7 @@ class NftDriver final : public Driver {
   }
 
   std::unique_ptr<netlink::Source> source_;  // has only so many
+  std::optional<Vip> only_vip_;              // see make_nft_vip_reader()
   DriverConfig config_;
   bool syn_failover_ = true;
   bool events_ = true;
@@ -253,17 +255,22 @@ Result<void> NftDriver::read_sets(netlink::Socket& socket, Family family,
   };
   std::vector<std::string> names{std::string{nft::kHairpinSet}};
   for (const Protocol protocol : kProtocols) {
-    const auto access =
-        nft::read_vips_and_slots(socket, {config_.table, family, protocol},
-                                 reader_of(nft::set_name(nft::Set::vips, protocol)),
-                                 reader_of(nft::set_name(nft::Set::slots, protocol)));
+    const nft::SlotMap map{config_.table, family, protocol};
+    const auto on_vips = reader_of(nft::set_name(nft::Set::vips, protocol));
+    const auto on_slots = reader_of(nft::set_name(nft::Set::slots, protocol));
+    const auto access = only_vip_
+                            ? nft::read_vip_and_slots(socket, map, *only_vip_, on_vips, on_slots)
+                            : nft::read_vips_and_slots(socket, map, on_vips, on_slots);
     if (!access) return access.error();
     if (*access == nft::SlotAccess::lookup) ++lookup_reads_;
     names.push_back(nft::set_name(nft::Set::refused, protocol));
     names.push_back(nft::classes_name(protocol));
   }
   for (const std::string& name : names) {
-    const auto done = nft::dump_set(socket, family, config_.table, name, reader_of(name));
+    const bool is_needed = !only_vip_ || name == nft::classes_name(only_vip_->protocol);
+    const auto done = is_needed
+                          ? nft::dump_set(socket, family, config_.table, name, reader_of(name))
+                          : nft::check_set_exists(socket, family, config_.table, name);
     if (!done) return done.error();
   }
   return {};
@@ -688,6 +695,10 @@ Result<std::vector<std::string>> NftDriver::cleanup() {
 std::unique_ptr<Driver> make_nft_driver(const std::string& table,
                                         std::unique_ptr<netlink::Source> source) {
   return std::make_unique<NftDriver>(table, std::move(source));
+}
+
+std::unique_ptr<Driver> make_nft_vip_reader(const std::string& table, const Vip& vip) {
+  return std::make_unique<NftDriver>(table, nullptr, vip);
 }
 
 }  // namespace muster::lb

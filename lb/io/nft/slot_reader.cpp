@@ -31,15 +31,20 @@ Where location_of(const SlotMap& map, Set set) {
   return {map.table, map.family, set_name(set, map.protocol)};
 }
 
-/// Returns the number of elements in a set, or nothing if the kernel does not report it.
-std::optional<std::uint32_t> count_elements(netlink::Socket& socket, const Where& where) {
+Result<void> request_set(netlink::Socket& socket, const Where& where,
+                         const ElementHandler& on_set) {
   netlink::Writer out;
   begin(out, NFT_MSG_GETSET, NLM_F_ACK, socket.next_sequence(), nf_family(where.family));
   out.text(NFTA_SET_TABLE, where.table);
   out.text(NFTA_SET_NAME, where.set);
   out.end();
+  return socket.request(out.bytes(), on_set);
+}
+
+/// Returns the number of elements in a set, or nothing if the kernel does not report it.
+std::optional<std::uint32_t> count_elements(netlink::Socket& socket, const Where& where) {
   std::optional<std::uint32_t> count;
-  const auto done = socket.request(out.bytes(), [&](const netlink::Message& message) {
+  const auto done = request_set(socket, where, [&](const netlink::Message& message) {
     count = netlink::find(message.attributes(sizeof(nfgenmsg)), kSetCountAttribute).u32_be();
   });
   return done ? count : std::nullopt;
@@ -154,6 +159,35 @@ Result<SlotAccess> read_slots_of(netlink::Socket& socket, const SlotMap& map,
   if (done) done = look_up_slots(socket, location_of(map, Set::slots), ranges, on_slots);
   if (!done) return done.error();
   return SlotAccess::lookup;
+}
+
+Result<SlotAccess> read_vip_and_slots(netlink::Socket& socket, const SlotMap& map, const Vip& vip,
+                                      const ElementHandler& on_vips,
+                                      const ElementHandler& on_slots) {
+  constexpr std::uint32_t kOrphanedSlots = 256;  // each missing key costs one request
+  for (const Set set : {Set::vips, Set::slots}) {
+    const auto found = check_set_exists(socket, map.family, map.table, set_name(set, map.protocol));
+    if (!found) return found.error();
+  }
+  if (vip.protocol != map.protocol || vip.endpoint.address.family() != map.family) {
+    return SlotAccess::lookup;
+  }
+  const Fields key = Fields{}.endpoint(vip.endpoint);
+  std::vector<SlotRange> ranges;
+  auto done = look_up_keys(socket, location_of(map, Set::vips), {&key, 1}, [&](const auto& found) {
+    on_vips(found);
+    append_ranges(found, map.family, ranges);
+  });
+  if (ranges.empty()) ranges.push_back({vip.endpoint, 0});
+  ranges.front().size += kOrphanedSlots;
+  if (done) done = look_up_slots(socket, location_of(map, Set::slots), ranges, on_slots);
+  if (!done) return done.error();
+  return SlotAccess::lookup;
+}
+
+Result<void> check_set_exists(netlink::Socket& socket, Family family, std::string_view table,
+                              const std::string& set) {
+  return request_set(socket, {table, family, set}, [](const netlink::Message&) {});
 }
 
 bool was_recently_used(netlink::Socket& socket, std::string_view table, const Vip& vip) {

@@ -5,6 +5,7 @@
 #include <functional>
 #include <set>
 #include <span>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -46,6 +47,16 @@ Result<SlotAccess> read_vips_and_slots(netlink::Socket& socket, const SlotMap& m
 /// Reads the slots of those `vips` that belong to `map`. The cost does not depend on other VIPs.
 Result<SlotAccess> read_slots_of(netlink::Socket& socket, const SlotMap& map,
                                  const std::set<Vip>& vips, const ElementHandler& on_slots);
+
+/// Reads one VIP's element of `vips_*` and its slots by key, including orphaned slots that closely
+/// follow the selectable ones. Fails with ENOENT if one of the maps is missing.
+Result<SlotAccess> read_vip_and_slots(netlink::Socket& socket, const SlotMap& map, const Vip& vip,
+                                      const ElementHandler& on_vips,
+                                      const ElementHandler& on_slots);
+
+/// Fails with ENOENT if the set is missing. It reads no elements.
+Result<void> check_set_exists(netlink::Socket& socket, Family family, std::string_view table,
+                              const std::string& set);
 
 /// Returns false only if the kernel confirms that the set `used_*` does not contain the VIP.
 bool was_recently_used(netlink::Socket& socket, std::string_view table, const Vip& vip);
