@@ -528,7 +528,10 @@ asio::awaitable<void> Balancer::Impl::tick() {
 asio::awaitable<void> Balancer::Impl::run() {
   // Nothing may be under way when the loop is to end.
   const std::shared_ptr<BackendProber> trying{
-      prober_.get(), [prober = prober_](BackendProber*) { prober->stop(); }};
+      prober_.get(), [prober = prober_, weak = weak_from_this()](BackendProber*) {
+        prober->stop();
+        if (const auto self = weak.lock()) self->due_probes_.clear();
+      }};
   using Operation = decltype(asio::co_spawn(control_, tick(), asio::deferred));
   Driver& driver = host_->driver();
   std::vector<Operation> all;
@@ -601,13 +604,26 @@ void Balancer::Impl::reselect(const std::vector<Vip>& vips, TimePoint now) {
   work(now);
 }
 
+/// Starts one batch, and the next one only after other work. A refused probe ends immediately and
+/// frees its slot, so the limit on probes in flight does not limit the pause.
 void Balancer::Impl::start_due_probes() {
-  for (const auto& probe : shared_.table.take_due_probes(Clock::now())) {
+  constexpr int kProbesPerBatch = 16;  // a probe takes about 0.1 ms
+  for (const auto& due : shared_.table.take_due_probes(Clock::now())) due_probes_.push_back(due);
+  if (due_probes_.empty() || std::exchange(probe_batch_posted_, true)) return;
+  for (int i = 0; i < kProbesPerBatch && !due_probes_.empty(); ++i) {
+    const auto probe = due_probes_.front();
+    due_probes_.pop_front();
     const bool is_protected = shared_.table.is_protected(probe.first, probe.second);
     prober_->start(probe.second, is_protected, [this, probe](ProbeResult result) {
       record_probe(probe.first, probe.second, result);
     });
   }
+  post_bulk(control_, [weak = weak_from_this()] {
+    const auto self = weak.lock();
+    if (!self) return;
+    self->probe_batch_posted_ = false;
+    if (!self->due_probes_.empty()) self->start_due_probes();
+  });
 }
 
 void Balancer::Impl::record_probe(const Vip& vip, const Endpoint& backend, ProbeResult result) {

@@ -102,6 +102,8 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   bool counters_wanted_ = false;
   asio::steady_timer wake_;
   std::shared_ptr<BackendProber> prober_;
+  std::deque<std::pair<Vip, Endpoint>> due_probes_;  // limited by ProbeSchedule::kMaxInFlight
+  bool probe_batch_posted_ = false;
 
   NamedPool worker_{"balancer"};  // joined before what its work uses is gone
   std::shared_ptr<Kernel> host_;  // the node's own
