@@ -71,14 +71,10 @@ class AppAssessment {
     }
     for (const AppFact& fact : facts_) {
       if (fact.kind != FactKind::task_failures) continue;
-      // A passed check proves nothing if the same release has just crashed after passing it.
-      const bool trusts_check = !app_.was_up_briefly || !app_.is_relaunched;
-      check_crashes(fact.failed, fact.first, fact.last, trusts_check,
-                    "the last with " + fact.detail);
+      check_crashes(fact.failed, fact.first, fact.last, "the last with " + fact.detail);
     }
     if (const auto& kills = app_.health_kills; kills.is_loop()) {
-      check_crashes(kills.count, kills.first, kills.last, /*trusts_check=*/true,
-                    "each killed after failed health checks");
+      check_crashes(kills.count, kills.first, kills.last, "each killed after failed health checks");
     }
     if (app_.incomplete_since) check_instances();
     for (const AppFact& fact : facts_) {
@@ -122,7 +118,7 @@ class AppAssessment {
 
   /// A crash loop lasts while the scheduler's backoff keeps the failed instances missing. Without
   /// the scheduler's count, only clients show that the app has not been deleted.
-  void check_crashes(std::uint64_t count, TimePoint first, TimePoint last, bool trusts_check,
+  void check_crashes(std::uint64_t count, TimePoint first, TimePoint last,
                      const std::string& detail) {
     const bool is_wanted = app_.configured || app_.tasks > 0 || !health_.callers.empty();
     const bool is_waiting = is_wanted && app_.incomplete_since &&
@@ -130,6 +126,8 @@ class AppAssessment {
     if (age(last) >= (is_waiting ? AppTracker::kMaxLoopPeriod.count() : kCrashMemory)) return;
     health_.task_failures = std::max(health_.task_failures, count);
     health_.wanted = std::max<std::uint64_t>(health_.wanted, 1);
+    // A passed check proves nothing if the same release has just failed after passing it.
+    const bool trusts_check = !app_.was_up_briefly || !app_.is_relaunched;
     // A task without a health check is usable for a moment before each crash.
     const bool serves = (trusts_check && app_.healthy > 0) ||
                         (app_.is_up && age(app_.up_or_down_since) >= kSettleTime);
@@ -232,7 +230,10 @@ class AppAssessment {
   void check_unserved(const AppFact& fact) {
     if (fact.reason == Reason::ok) return;  // the code of a later version
     if (fact.reason == Reason::no_edge_group && !do_all_edge_nodes_report(fact.reason)) return;
-    bool serves = fact.is_partial;
+    // Marathon gives each port a service port, even if all clients use the app's VIP.
+    const bool is_service_port =
+        fact.reason == Reason::route_rejected && fact.target.starts_with(':');
+    bool serves = fact.is_partial || (is_service_port && !app_.vips.empty());
     std::string subject;
     if (fact.reason == Reason::edge) {
       serves |= !do_all_edge_nodes_report(fact.reason);
@@ -332,10 +333,12 @@ bool is_obsolete(const TrackedApp& app, const AppFact& fact, TimePoint now) {
   return fact.kind == FactKind::route && is_resolved(app, fact, now) && !spans_recovery(app, fact);
 }
 
-bool has_vip_outage(const TrackedApp& app, const api::AppHealth& health) {
+bool has_vip_outage(const TrackedApp& app, const api::AppHealth& health, TimePoint now) {
   if (!health.status.has_failed()) return false;
   if (parse_reason(health.status.reason) == Reason::crash_loop) {
-    return health.since_seconds >= kSettleTime;
+    const bool is_harmless_gap =
+        now < app.stable_until + kVipOutageDelay && health.failed_attempts < kMinClientFailures;
+    return health.since_seconds >= kSettleTime && !is_harmless_gap;
   }
   return !app.is_up &&
          health.since_seconds >=

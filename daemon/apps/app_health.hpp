@@ -36,7 +36,7 @@ bool is_resolved(const TrackedApp& app, const AppFact& fact, TimePoint now);
 bool is_obsolete(const TrackedApp& app, const AppFact& fact, TimePoint now);
 
 /// Returns true if the app has been unable to serve for long enough to report its VIPs.
-bool has_vip_outage(const TrackedApp& app, const api::AppHealth& health);
+bool has_vip_outage(const TrackedApp& app, const api::AppHealth& health, TimePoint now);
 
 /// The start of each outage, by VIP name (`web.marathon:80`).
 using VipOutageTimes = std::map<std::string, TimePoint>;

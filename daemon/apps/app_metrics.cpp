@@ -35,7 +35,7 @@ bool needs_alert(const api::Diagnosis& status) {
   if (reason == Reason::edge) return false;
   const bool is_mistake = group_of(reason) == ReasonGroup::label ||
                           reason == Reason::no_edge_group || reason == Reason::route_rejected ||
-                          reason == Reason::route_shadowed;
+                          reason == Reason::route_shadowed || reason == Reason::vip_rejected;
   return status.has_failed() || !is_mistake;
 }
 

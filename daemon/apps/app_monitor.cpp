@@ -299,8 +299,8 @@ asio::awaitable<void> AppMonitor::update_records() {
   metrics_->update(records, address_, vip_outages_, std::time(nullptr));
 }
 
-AppMonitor::Facts AppMonitor::local_facts() const {
-  Facts facts = local_.list();
+AppMonitor::Facts AppMonitor::local_facts(const std::string& id) const {
+  Facts facts = id.empty() ? local_.list() : local_.list(id);
   std::erase_if(facts, [this, now = Clock::now()](const AppFact& fact) {
     const auto app = tracker_.apps().find(fact.app);
     return app != tracker_.apps().end() && is_obsolete(app->second, fact, now);
@@ -370,6 +370,29 @@ api::AppHealth AppMonitor::health_of(const std::string& id, Facts facts) const {
   return assess_app(app->second, facts, context());
 }
 
+api::Apps AppMonitor::list_named(const std::set<std::string>& names) const {
+  std::map<std::string, Facts> apps;
+  for (const std::string& name : names) {
+    for (const std::string& id : tracker_.apps_named(name)) apps.try_emplace(id);
+  }
+  for (const std::string& id : tracker_.unsettled()) {  // includes the apps without tasks
+    if (names.contains(marathon_task_name(id))) apps.try_emplace(id);
+  }
+  for (auto& [id, own] : apps) own = local_facts(id);
+  Facts remote;
+  append_facts(sharing_.remote(), Clock::now(), remote);
+  for (const AppFact& fact : remote) {
+    if (const auto app = apps.find(fact.app); app != apps.end()) app->second.push_back(fact);
+  }
+  const HealthContext shared = context();
+  api::Apps rows;
+  for (const auto& [id, own] : apps) {
+    add_rows(id, assess_app(tracker_.apps().at(id), own, shared), rows);
+  }
+  std::erase_if(rows, [&names](const api::AppSummary& row) { return !names.contains(row.name); });
+  return rows;
+}
+
 void AppMonitor::add_rows(const std::string& id, const api::AppHealth& health,
                           api::Apps& rows) const {
   const auto app = tracker_.apps().find(id);
@@ -381,24 +404,18 @@ void AppMonitor::add_rows(const std::string& id, const api::AppHealth& health,
   if (app->second.tasks_by_name.empty() && matters) rows.push_back({id, name_of(id), 0, health});
 }
 
-api::Apps AppMonitor::list(const Facts& facts) const {
-  api::Apps apps;
-  for (const auto& [id, health] : assess(facts, tracker_.apps().size())) add_rows(id, health, apps);
-  return apps;
-}
-
 void AppMonitor::find_empty_vips(const Records& records, TimePoint now) {
   const auto is_served = [&](const VipLabel& vip) {  // several apps may share a VIP
     return std::ranges::any_of(tracker_.apps_of(vip_label(vip)), [&](const std::string& id) {
       const TrackedApp& app = tracker_.apps().at(id);
       return app.is_up && app.vips.contains(vip) &&
-             !(records.contains(id) && has_vip_outage(app, records.at(id)));
+             !(records.contains(id) && has_vip_outage(app, records.at(id), now));
     });
   };
   vip_outages_.clear();
   for (const auto& [id, health] : records) {
     const TrackedApp& app = tracker_.apps().at(id);
-    if (!has_vip_outage(app, health)) continue;
+    if (!has_vip_outage(app, health, now)) continue;
     const TimePoint start = now - std::chrono::seconds{*health.since_seconds};
     for (const auto& entry : app.vips) {
       if (!is_served(entry.first)) vip_outages_.emplace(to_string(entry.first), start);
@@ -449,10 +466,19 @@ void AppMonitor::add_routes(Router& router) {
       });
   router.get("/v1/apps", {.needs_state = true}, [this](const Request& request) {
     const bool asks_all_nodes = request.text("nodes") == "all";
+    if (const std::string text = request.text("name"); !text.empty() && !asks_all_nodes) {
+      std::set<std::string> names;
+      for (const std::string_view name : split(text, ",")) names.emplace(name);
+      return cacheable({[apps = list_named(names)] { return list_response(apps); }, Cost::listing});
+    }
     if (asks_all_nodes || tracker_.apps().size() > kMaxAppsWithoutPause) {
       return metrics::work_after([this, asks_all_nodes] { return list_reply(asks_all_nodes); });
     }
-    return cacheable({[apps = list(known_facts())] { return list_response(apps); }, Cost::listing});
+    api::Apps apps;
+    for (const auto& [id, health] : assess(known_facts(), kMaxAppsWithoutPause)) {
+      add_rows(id, health, apps);
+    }
+    return cacheable({[apps = std::move(apps)] { return list_response(apps); }, Cost::listing});
   });
 }
 

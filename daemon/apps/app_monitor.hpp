@@ -56,13 +56,14 @@ class AppMonitor final : public Module {
     sources_.push_back(std::move(source));
   }
 
-  /// Returns the facts that this node has seen itself.
-  Facts local_facts() const;
+  /// Returns the facts that this node has seen itself, optionally only about one app.
+  Facts local_facts(const std::string& id = {}) const;
   /// Adds the facts that the other nodes share.
   Facts known_facts() const;
   /// Ignores the facts about other apps. An unknown app has the default record.
   api::AppHealth health_of(const std::string& id, Facts facts) const;
-  api::Apps list(const Facts& facts) const;
+  /// Returns the rows of /v1/apps that have one of these names.
+  api::Apps list_named(const std::set<std::string>& names) const;
   const AppTracker& tracker() const noexcept { return tracker_; }
 
  private:

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/task_identity.hpp"
+#include "base/text.hpp"
 #include "daemon/lb/listings.hpp"
 
 namespace muster::daemon {
@@ -95,6 +96,13 @@ void reset_history(TrackedApp& app, TimePoint now) {
   app.incomplete_since.reset();
 }
 
+/// Returns `/blue/db` for `db.blue`.
+std::string regular_app_id(std::string_view name) {
+  std::string id;
+  for (const std::string_view segment : split(name, ".")) id.insert(0, '/' + std::string{segment});
+  return id;
+}
+
 }  // namespace
 
 void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels, TimePoint now) {
@@ -104,6 +112,9 @@ void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels
     if (is_first) {
       entry->second = &apps_[entry->first];
       unindex_vips(entry->first, *entry->second);
+      for (const auto& name : entry->second->tasks_by_name) {
+        irregular_names_.erase({name.first, entry->first});
+      }
     }
     return *entry->second;
   };
@@ -131,13 +142,19 @@ void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels
     update(id, *app, now);
     if (!has_complete_state_ && app->is_up) app->up_or_down_since = now - kSettleTime;
     index_vips(id, *app);
+    for (const auto& name : app->tasks_by_name) {
+      if (regular_app_id(name.first) != id) irregular_names_.emplace(name.first, id);
+    }
   }
   has_complete_state_ = has_complete_state_ || delta.complete;
 }
 
 void AppTracker::update(const std::string& id, TrackedApp& app, TimePoint now) {
   app.changed_at = now;
-  if (app.is_up && app.usable == 0) app.was_up_briefly = now - app.up_or_down_since < kSettleTime;
+  if (app.is_up && app.usable == 0) {
+    app.was_up_briefly = now - app.up_or_down_since < kSettleTime;
+    if (!app.was_up_briefly) app.stable_until = now;
+  }
   if (std::exchange(app.is_up, app.usable > 0) != (app.usable > 0)) app.up_or_down_since = now;
   app.has_served = app.has_served || app.is_up;
   if (app.usable_since.size() > app.usable) {
@@ -232,6 +249,17 @@ std::vector<std::string> AppTracker::apps_of(const std::string& vip) const {
   const auto last = former_apps_.find(vip);
   if (last != former_apps_.end() && apps_.contains(last->second)) former.push_back(last->second);
   return current.empty() ? former : current;
+}
+
+std::vector<std::string> AppTracker::apps_named(const std::string& name) const {
+  std::vector<std::string> ids;
+  const auto app = apps_.find(regular_app_id(name));
+  if (app != apps_.end() && app->second.tasks_by_name.contains(name)) ids.push_back(app->first);
+  for (auto entry = irregular_names_.lower_bound({name, ""});
+       entry != irregular_names_.end() && entry->first == name; ++entry) {
+    ids.push_back(entry->second);
+  }
+  return ids;
 }
 
 }  // namespace muster::daemon

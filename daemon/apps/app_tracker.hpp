@@ -64,6 +64,7 @@ struct TrackedApp {
   bool is_relaunched =
       false;  // the latest usable task continues an instance, so it is no new release
   TimePoint up_or_down_since = {};
+  TimePoint stable_until = TimePoint::min();  // when it last went down after more than a brief run
   std::optional<TimePoint> incomplete_since = {};  // since when instances are missing
   TimePoint progress_at = {};                      // when a task last became usable
   TimePoint changed_at = {};
@@ -107,6 +108,8 @@ class AppTracker {
   /// Returns the IDs of the apps whose tasks declare the VIP, or else of those that last did.
   /// `vip` is the result of vip_label().
   std::vector<std::string> apps_of(const std::string& vip) const;
+  /// Returns the IDs of the apps that have a task with this name, as app_name_of() returns it.
+  std::vector<std::string> apps_named(const std::string& name) const;
 
  private:
   void index_vips(const std::string& id, TrackedApp& app);
@@ -118,6 +121,8 @@ class AppTracker {
   /// The task counts of TrackedApp::vips, by VIP and app.
   std::map<std::pair<std::string, std::string>, std::int64_t> apps_by_vip_;
   std::map<std::string, std::string> former_apps_;  // by the VIP that they no longer declare
+  /// Pairs of a task name and an app ID, except where the ID follows from the name.
+  std::set<std::pair<std::string, std::string>> irregular_names_;
   bool has_complete_state_ = false;
   bool has_configured_ = false;
 };

@@ -4,7 +4,6 @@
 #include <variant>
 
 #include "base/task_identity.hpp"
-#include "daemon/diagnosis/app_labels.hpp"
 #include "daemon/diagnosis/app_status.hpp"
 #include "daemon/lb/listings.hpp"
 #include "daemon/mesos/mesos_module.hpp"
@@ -22,14 +21,6 @@ bool has_literal_vip(const TaskPort& port) {
 }
 
 }  // namespace
-
-AppFact label_fact(const std::shared_ptr<const Task>& task, const api::Diagnosis& status) {
-  AppFact fact = unserved_fact(app_id_of(*task), status);
-  const auto has_vip = [](const TaskPort& port) { return !port.vips.empty(); };
-  fact.is_partial = fact.is_partial || std::ranges::any_of(task->ports, has_vip) ||
-                    !edge_groups_of({task}).empty();
-  return fact;
-}
 
 api::Diagnosis LabelFaults::parser_error(const Task& task) const {
   api::Diagnosis worst;
@@ -68,18 +59,18 @@ AppFactList LabelFaults::list(const lb::Balancer* balancer) const {
   for (const auto& [id, tasks] : suspects_) {
     const auto& [task, status] = tasks.begin()->second;
     const bool is_excess = status.reason == "no_edge_group" && ++group_faults > kMaxGroupFaults;
-    if (!status.is_ok() && !is_excess) facts.push_back(label_fact(task, status));
+    if (!status.is_ok() && !is_excess) facts.push_back(unserved_fact(id, status));
     if (balancer == nullptr) continue;
     for (const TaskPort& port : task->ports) {
       for (const VipLabel& vip : port.vips) {
         const std::string owner{balancer->table().whose(vip)};
         if (owner.empty() || !balancer->vips_of(std::vector{vip}).empty()) continue;
-        const std::string cause = "VIP " + vip_label(vip) + " is ignored: " + owner;
-        facts.push_back(
-            unserved_fact(id, diagnosis(Severity::failed, Reason::vip_rejected, cause)));
+        facts.push_back(unserved_fact(id, diagnose_rejected_vip(vip_label(vip), owner)));
       }
     }
   }
+  // Clients may use another address, such as the tasks' DNS name, so only refusals fail the app.
+  for (AppFact& fact : facts) fact.is_partial = true;
   return facts;
 }
 

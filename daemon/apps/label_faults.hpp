@@ -17,10 +17,6 @@ namespace muster::daemon {
 
 class MesosModule;
 
-/// Returns the fact for a label of `task` that is ignored. It fails the app only if the task is
-/// left without a VIP and without an ingress group, which another load balancer may serve.
-AppFact label_fact(const std::shared_ptr<const Task>& task, const api::Diagnosis& status);
-
 /// Finds the apps with a label that this node ignores. The cost of list() is proportional to the
 /// apps with such a label or with a literal VIP address.
 class LabelFaults {

@@ -107,4 +107,18 @@ AppFactList LocalAppFacts::list() const {
   return facts;
 }
 
+AppFactList LocalAppFacts::list(const std::string& app) const {
+  AppFactList facts;
+  for (auto entry = entries_.begin(); entry != entries_.end();) {
+    const FactKind kind = std::get<0>(entry->first);
+    const auto end = entries_.lower_bound({kind, app + '\0', "", ""});
+    for (entry = entries_.lower_bound({kind, app, "", ""}); entry != end; ++entry) {
+      if (is_reportable(entry->second.fact)) facts.push_back(entry->second.fact);
+    }
+    entry = entries_.lower_bound({static_cast<FactKind>(static_cast<int>(kind) + 1), "", "", ""});
+  }
+  std::ranges::stable_partition(facts, has_priority);
+  return facts;
+}
+
 }  // namespace muster::daemon

@@ -8,7 +8,6 @@
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
 #include "daemon/diagnosis/app_labels.hpp"
-#include "daemon/http/responses.hpp"
 
 namespace muster::daemon {
 
@@ -35,8 +34,7 @@ std::string app_with_host(const cluster::Table& view, std::string_view host) {
   return {};
 }
 
-std::string describe_unknown_app(const std::string& name, const api::Apps& apps) {
-  const auto ids = convert_all(apps, [](const api::AppSummary& app) { return app.id; });
+std::string describe_unknown_app(const std::string& name, const api::Strings& ids) {
   const auto similar = nearest(name.starts_with('/') ? name : '/' + name, ids);
   return "no app named " + in_quotes(name) + " has a task" +
          (similar ? "; did you mean " + *similar + '?'

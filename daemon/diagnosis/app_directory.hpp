@@ -20,6 +20,6 @@ TaskList tasks_of_app(const TaskIndex& index, AppName name);
 std::string app_with_host(const cluster::Table& view, std::string_view host);
 
 /// Returns the error for an unknown app, with a similar ID if there is one.
-std::string describe_unknown_app(const std::string& name, const api::Apps& apps);
+std::string describe_unknown_app(const std::string& name, const api::Strings& ids);
 
 }  // namespace muster::daemon

@@ -112,8 +112,7 @@ class AppDiagnosis {
       }
     }
     for (const auto& [label, reason] : input_.rejected_vips) {
-      add(input_.balances ? diagnosis(Severity::failed, Reason::vip_rejected,
-                                      "VIP " + label + " is ignored: " + reason)
+      add(input_.balances ? diagnose_rejected_vip(label, reason)
                           : diagnosis(Severity::inactive, Reason::lb_disabled,
                                       "load balancing is off on this node"));
     }
@@ -263,6 +262,10 @@ api::Diagnosis diagnose_label(const mesos::LabelErrors::Error& error) {
   }
   const Reason reason = error.kind == "vip_policy" ? Reason::label_invalid : Reason::label_warning;
   return diagnosis(Severity::degraded, reason, error.text);
+}
+
+api::Diagnosis diagnose_rejected_vip(const std::string& vip, const std::string& why) {
+  return diagnosis(Severity::failed, Reason::vip_rejected, "VIP " + vip + " is ignored: " + why);
 }
 
 api::Diagnosis diagnose_edge_group(const TaskList& tasks, const std::set<std::string>& served) {

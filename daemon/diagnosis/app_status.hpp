@@ -40,6 +40,7 @@ api::App diagnose_app(const DiagnosisInput& input);
 
 /// Returns the verdict on a label that the Mesos parser has ignored.
 api::Diagnosis diagnose_label(const mesos::LabelErrors::Error& error);
+api::Diagnosis diagnose_rejected_vip(const std::string& vip, const std::string& why);
 /// Returns the verdict on the tasks' HAPROXY_GROUP, if edge nodes serve these groups.
 api::Diagnosis diagnose_edge_group(const TaskList& tasks, const std::set<std::string>& served);
 

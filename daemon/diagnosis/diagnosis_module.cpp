@@ -59,9 +59,14 @@ void add_policy_of_app(const api::Policy& policy, const std::string& name, api::
 }
 
 /// Replaces the app names in the denials with app IDs.
-void use_app_ids(std::vector<DiagnosisInput::Part>& parts, const api::Apps& apps) {
+void use_app_ids(std::vector<DiagnosisInput::Part>& parts, const AppMonitor& apps) {
+  std::set<std::string> names;
+  for (const DiagnosisInput::Part& part : parts) {
+    for (const api::PolicyDenial& row : part.facts.denied) names.insert({row.from, row.to});
+  }
+  if (names.empty()) return;
   std::map<std::string, std::string> ids;
-  for (const api::AppSummary& app : apps) {
+  for (const api::AppSummary& app : apps.list_named(names)) {
     const auto [entry, is_new] = ids.emplace(app.name, app.id);
     if (!is_new) entry->second = app.name;  // the name is ambiguous
   }
@@ -296,8 +301,8 @@ std::string DiagnosisModule::local_part(const std::string& argument) const {
     }
   }
   modules_.edge.describe_app(app, part);
-  for (const AppFact& fact : modules_.apps.local_facts()) {
-    if (fact.app == app && part.facts.size() < kMaxPartRows) {
+  for (const AppFact& fact : modules_.apps.local_facts(app)) {
+    if (part.facts.size() < kMaxPartRows) {
       part.facts.push_back(to_api(fact, Clock::now()));
     }
   }
@@ -388,7 +393,11 @@ Reply DiagnosisModule::app_reply(const Request& request) {
   }
   auto input = local_input(name);
   if (!input) {
-    return {[name, apps = modules_.apps.list({})] {
+    api::Strings ids;
+    for (const auto& [id, app] : modules_.apps.tracker().apps()) {
+      if (app.tasks > 0 || app.wanted() > 0) ids.push_back(id);
+    }
+    return {[name, apps = std::move(ids)] {
               return text_response(describe_unknown_app(name, apps) + '\n', 404);
             },
             Cost::listing};
@@ -422,9 +431,7 @@ asio::awaitable<Reply> DiagnosisModule::complete_app(DiagnosisInput input, bool 
     add_route_targets(input, targets);
     co_await probe_and_inspect(std::move(targets), &input);
   }
-  const bool has_denials = std::ranges::any_of(
-      input.parts, [](const DiagnosisInput::Part& part) { return !part.facts.denied.empty(); });
-  if (has_denials) use_app_ids(input.parts, modules_.apps.list({}));
+  use_app_ids(input.parts, modules_.apps);
   AppMonitor::Facts seen;
   for (const DiagnosisInput::Part& part : input.parts) {
     append_facts(part.facts.facts, Clock::now(), seen);

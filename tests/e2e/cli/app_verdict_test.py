@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from testkit import require_programs, wait_until
+from testkit import check_duration, require_programs, wait_until
 from testkit.cluster import WEB_APP, Cluster, app
 
 require_programs("haproxy")
@@ -28,7 +28,7 @@ def killed_by(protocol, app_id, directory):
     """Each task passes its health check for three seconds."""
     flag = f"{directory}/$MESOS_TASK_ID"
     check = CHECKS[0] | {"protocol": protocol, "gracePeriodSeconds": 3, "maxConsecutiveFailures": 3}
-    return app(app_id, 2, cmd=f"touch {flag}; (sleep 3; rm {flag}) & {SERVE} --health-file {flag}", healthChecks=[check], **QUICK_RELAUNCH)
+    return app(app_id, 1, cmd=f"touch {flag}; (sleep 3; rm {flag}) & {SERVE} --health-file {flag}", healthChecks=[check], **QUICK_RELAUNCH)
 
 
 def deploy(cluster, definition):
@@ -49,7 +49,8 @@ def cluster(module_directory):
                            exposed("/two-ports", HAPROXY_1_PORT="9090") | {"portDefinitions": [{"port": 0}, {"port": 0}]},
                            exposed("/rewritten"),
                            exposed("/errors") | {"cmd": f"{SERVE} --health-file missing"},
-                           app("/taken", 1, labels={"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "8123"}),
+                           app("/taken", 1, labels={"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "8123"}, portDefinitions=[{"port": 0}]),
+                           app("/taken-with-vip", 1, labels={"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "53"}),
                            app("/typo", 1, portDefinitions=[{"port": 0, "labels": {"VPI_0": "/typo:80"}}]),
                            app("/grab", 1, portDefinitions=[{"port": 0, "labels": {"VIP_0": "10.66.0.2:22"}}]),
                            app("/crashes", 1, cmd="exit 1", healthChecks=CHECKS, **QUICK_RELAUNCH),
@@ -73,28 +74,31 @@ def wait_for_verdict(cluster, app_id, state, reason):
     wait_until(lambda: set(verdicts()) == {(state, reason)}, detail=verdicts, interval=0.7)
 
 
-@pytest.mark.parametrize("app_id, reason", [("/renamed", "vip_removed"), ("/allowlist", "label_invalid"),
-                                            ("/taken", "route_rejected"), ("/typo", "label_misspelled"), ("/grab", "vip_rejected")])
+@pytest.mark.parametrize("app_id, reason", [("/renamed", "vip_removed"), ("/allowlist", "label_invalid"), ("/taken", "route_rejected")])
 def test_app_that_clients_cannot_reach_has_failed(cluster, app_id, reason):
     wait_for_verdict(cluster, app_id, "failed", reason)
     assert health(cluster, 1, app_id)["since_seconds"] >= 9
     assert [health(cluster, 1, other)["status"]["state"] for other in ("/web", "/internal")] == ["ok", "ok"]
 
 
-@pytest.mark.parametrize("app_id, reason", [("/group", "no_edge_group"), ("/sticky", "label_misspelled"), ("/two-ports", "route_rejected")])
+@pytest.mark.parametrize("app_id, reason", [("/group", "no_edge_group"), ("/sticky", "label_misspelled"), ("/two-ports", "route_rejected"),
+                                            ("/taken-with-vip", "route_rejected"), ("/typo", "label_misspelled"), ("/grab", "vip_rejected")])
 def test_mistake_that_may_cost_no_traffic_only_degrades_an_app(cluster, app_id, reason):
     wait_until(lambda: health(cluster, 1, app_id)["status"].get("reason") == reason, interval=0.7)
     assert health(cluster, 1, app_id)["status"]["state"] == "degraded"
+    assert cluster.muster(1, "trace", app_id).returncode == PROBLEM
 
 
 @pytest.mark.parametrize("app_id", ["/mesos-check", "/marathon-check"])
 def test_kills_for_failed_health_checks_are_a_crash_loop(cluster, app_id):
-    wait_for_verdict(cluster, app_id, "degraded", "crash_loop")
+    wait_for_verdict(cluster, app_id, "failed", "crash_loop")
+    passing = wait_until(lambda: (record := health(cluster, 1, app_id))["usable"] and record, "the next task passes its check", interval=0.5)
+    assert passing["status"]["state"] == "failed"
     assert "health checks" in health(cluster, 2, app_id)["status"]["cause"]
 
 
 def test_deleted_app_says_so(cluster):
-    wait_for_verdict(cluster, "/typo", "failed", "label_misspelled")  # by then, all nodes have Marathon's instance counts
+    wait_for_verdict(cluster, "/taken", "failed", "route_rejected")  # by then, all nodes have Marathon's instance counts
     cluster.dev("remove", "/deleted")
     wait_until(lambda: "was deleted" in health(cluster, 1, "/deleted")["status"].get("cause", ""), interval=1)
     assert health(cluster, 1, "/deleted")["status"]["state"] == "inactive"
@@ -114,6 +118,7 @@ def test_table_has_one_row_for_each_app_and_fits_a_terminal(cluster):
     assert 70 < max(map(len, lines)) <= 80
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("name, reason, problem", [("crashes", "crash_loop", "vips_empty"), ("errors", "route_errors", "edge")])
 def test_failure_ends_with_its_repair(cluster, name, reason, problem):
     wait_for_verdict(cluster, f"/{name}", "failed", reason)
@@ -124,7 +129,7 @@ def test_failure_ends_with_its_repair(cluster, name, reason, problem):
     start = time.monotonic()
     assert cluster.get(2, f"/v1/diagnosis/app?app=/{name}")["status"]["state"] != "failed"
     wait_until(lambda: name not in cluster.problems(1).get(problem, "") and cluster.muster(2, "trace", f"/{name}").returncode == 0)
-    print(f"the status and the trace pass after {time.monotonic() - start:.1f} s")
+    check_duration("the status and the trace pass after `muster wait`", time.monotonic() - start, 5)
 
 
 def test_trace_fails_if_only_haproxy_rejects_the_request(cluster):

@@ -8,7 +8,6 @@
 #include <doctest/doctest.h>
 
 #include "daemon/apps/app_metrics.hpp"
-#include "daemon/apps/label_faults.hpp"
 #include "daemon/apps/local_app_facts.hpp"
 #include "tests/support/lb_samples.hpp"
 
@@ -70,7 +69,9 @@ struct WebApp {
     const api::Diagnosis status = health(second).status;
     return status.state + ' ' + status.reason;
   }
-  bool has_outage(int second) { return has_vip_outage(tracker.apps().at("/web"), health(second)); }
+  bool has_outage(int second) {
+    return has_vip_outage(tracker.apps().at("/web"), health(second), time_at(second));
+  }
 
   AppTracker tracker;
   LocalAppFacts facts;
@@ -413,7 +414,7 @@ TEST_CASE_FIXTURE(WebApp, "only their own cause replaces the errors of a route")
     CHECK(state_with(Reason::edge, "10.0.0.8", "example.org") == "degraded route_errors");
   }
   SUBCASE("another route is rejected") {
-    CHECK(state_with(Reason::route_rejected, "10.0.0.9", ":8123") == "failed route_errors");
+    CHECK(state_with(Reason::route_rejected, "10.0.0.9", "example.com") == "failed route_errors");
   }
   SUBCASE("this route is rejected") {
     CHECK(state_with(Reason::route_rejected, "10.0.0.9", "example.org") == "failed route_rejected");
@@ -474,16 +475,28 @@ TEST_CASE_FIXTURE(WebApp, "callers of a retired VIP only degrade an app that has
   CHECK(state(115) == "degraded vip_removed");
 }
 
-TEST_CASE("an ignored label fails only an app that has neither a VIP nor an ingress group") {
-  const auto fails = [](const Task& one) {
-    const api::Diagnosis status = diagnosis(Severity::failed, Reason::label_misspelled, "");
-    return !label_fact(std::make_shared<const Task>(one), status).is_partial;
-  };
-  CHECK_FALSE(fails(instance(1)));
-  Task without_vip = task("web.1", {}, {"10.0.0.1:80"});
-  CHECK(fails(without_vip));
-  without_vip.edge_labels = Shared{Labels{{"HAPROXY_GROUP", "external2"}}};
-  CHECK_FALSE(fails(without_vip));
+TEST_CASE_FIXTURE(WebApp, "a closed service port fails only an app without a VIP") {
+  apply(0, {added(instance(1))});
+  repeat(100, 115,
+         {"/web", FactKind::unserved, "n", {}, ":8123", {}, 0, 0, Reason::route_rejected});
+  CHECK(state(115) == "degraded route_rejected");
+  apply(116, {added(task("web.2", {}, {"10.0.0.1:80"})), removed(instance(1))});
+  CHECK(state(116) == "failed route_rejected");
+}
+
+TEST_CASE_FIXTURE(WebApp,
+                  "the short gaps of a slow crash loop are an outage only if clients fail") {
+  for (const int start : {0, 40, 80, 120}) {
+    apply(start, {added(instance(start, Health::unchecked))});
+    CHECK_FALSE(has_outage(start + 10));
+    apply(start + 35, {removed(instance(start, Health::unchecked))});
+    facts.add({.app = "/web", .kind = FactKind::task_failures, .failed = 1}, time_at(start + 35));
+    CHECK_FALSE(has_outage(start + 39));
+  }
+  CHECK(state(159) == "failed crash_loop");
+  CHECK(has_outage(185));
+  refuse(160, 160);
+  CHECK(has_outage(160));
 }
 
 TEST_CASE("harmless mistakes and the faults of an edge node have no fault series") {
@@ -495,8 +508,9 @@ TEST_CASE("harmless mistakes and the faults of an edge node have no fault series
     metrics.update({{"/web", health}}, "n", {}, 0);
     return !metrics.Collect().at(2).metric.empty();
   };
-  for (const Reason reason : {Reason::label_misspelled, Reason::no_edge_group,
-                              Reason::route_rejected, Reason::route_shadowed}) {
+  for (const Reason reason :
+       {Reason::label_misspelled, Reason::no_edge_group, Reason::route_rejected,
+        Reason::route_shadowed, Reason::vip_rejected}) {
     CHECK_FALSE(has_series(Severity::degraded, reason));
     CHECK(has_series(Severity::failed, reason));
   }
