@@ -1,6 +1,6 @@
 # MUSTER_FAST_BUILD shortens compile times. Packages and benchmarks do not use it, because it prevents inlining.
 #
-# - Each layer has a precompiled header, which contains the layers below it and instantiates their common templates.
+# - Each layer has a precompiled header, which extends the one of the layer below it and instantiates common templates.
 # - Clang compiles the inline functions of that header once, into a library, instead of into every unit.
 # - Asio is compiled once.
 # - Clones share the compiler cache, and a cache miss does not run the preprocessor twice.
@@ -21,8 +21,8 @@ function(_muster_linked_libraries target result)
   set(${result} ${visited} PARENT_SCOPE)
 endfunction()
 
-# Defines the library muster_pch_<layer>, which precompiles `header`.
-function(_muster_add_precompiled_header layer header)
+# Defines the library muster_pch_<layer>, which precompiles fast_build/<layer>.hpp. That header includes the one of `lower_layer`.
+function(_muster_add_precompiled_header layer lower_layer)
   set(target muster_pch_${layer})
   file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/${target}.cpp CONTENT "")
   add_library(${target} STATIC ${PROJECT_BINARY_DIR}/${target}.cpp)
@@ -30,29 +30,52 @@ function(_muster_add_precompiled_header layer header)
   target_link_libraries(${target} PRIVATE muster_options)
   # A relative name keeps the header identical in every clone, so that clones share the compiler cache.
   target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR})
-  target_precompile_headers(${target} PRIVATE <${header}>)
+  target_precompile_headers(${target} PRIVATE <cmake/fast_build/${layer}.hpp>)
+  set_property(TARGET ${target} PROPERTY MUSTER_LAYER_LIBRARIES ${target})
   if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     return()
   endif()
 
   # Clang's header contains absolute paths, so each clone compiles its own. ccache hashes a constant .sum file in its
   # place, which is safe because Clang lists the header's sources among the dependencies of each unit.
+  set(header ${PROJECT_BINARY_DIR}/CMakeFiles/${target}.dir/cmake_pch.hxx)
   set_target_properties(${target} PROPERTIES RULE_LAUNCH_COMPILE "${CMAKE_COMMAND} -E env")
-  if(MUSTER_MOLD)  # GNU ld would need the libraries in an order without cycles
-    target_compile_options(${target} PRIVATE -fpch-codegen "SHELL:-Xclang -building-pch-with-obj")
-    # The unused functions refer to libraries that a program may not link.
-    target_link_options(${target} INTERFACE LINKER:--gc-sections)
-    set(kind "with code")
+  if(NOT MUSTER_MOLD)  # GNU ld would need the libraries below in an order without cycles
+    file(CONFIGURE OUTPUT ${header}.pch.sum CONTENT "${target}")
+    return()
   endif()
-  file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/CMakeFiles/${target}.dir/cmake_pch.hxx.pch.sum CONTENT "${target} ${kind}")
+  file(CONFIGURE OUTPUT ${header}.pch.sum CONTENT "${target} with its own code")
+
+  # With a precompiled header as its source, Clang emits the functions of that layer only.
+  target_compile_options(${target} PRIVATE -fpch-codegen)
+  target_sources(${target} PRIVATE ${header}.pch)
+  set_source_files_properties(${header}.pch PROPERTIES GENERATED ON LANGUAGE CXX SKIP_PRECOMPILE_HEADERS ON
+    OBJECT_DEPENDS ${header}.pch COMPILE_OPTIONS "-xnone;-Wno-unused-command-line-argument")
+  # The unused functions refer to libraries that a program may not link.
+  target_link_options(${target} INTERFACE LINKER:--gc-sections)
+
+  if(lower_layer)
+    set(lower_header ${PROJECT_BINARY_DIR}/CMakeFiles/muster_pch_${lower_layer}.dir/cmake_pch.hxx.pch)
+    set_source_files_properties(${header}.cxx PROPERTIES COMPILE_FLAGS "-include-pch \"${lower_header}\"" OBJECT_DEPENDS ${lower_header})
+    get_target_property(lower_libraries muster_pch_${lower_layer} MUSTER_LAYER_LIBRARIES)
+    set_property(TARGET ${target} PROPERTY MUSTER_LAYER_LIBRARIES ${lower_libraries} ${target})
+  endif()
 endfunction()
 
 function(_muster_use_precompiled_header target layer)
   target_precompile_headers(${target} REUSE_FROM muster_pch_${layer})
-  # The library comes first. Otherwise the linker would take an inline function from any object that happens to define it.
+  # These libraries come first. Otherwise the linker would take an inline function from any object that happens to define it.
+  get_target_property(layer_libraries muster_pch_${layer} MUSTER_LAYER_LIBRARIES)
   get_property(libraries TARGET ${target} PROPERTY LINK_LIBRARIES)
-  target_link_libraries(${target} PRIVATE muster_pch_${layer})
-  set_property(TARGET ${target} PROPERTY LINK_LIBRARIES muster_pch_${layer} ${libraries})
+  target_link_libraries(${target} PRIVATE ${layer_libraries})
+  set_property(TARGET ${target} PROPERTY LINK_LIBRARIES ${layer_libraries} ${libraries})
+endfunction()
+
+# Compiles the further unity units of `target` as part of `unit`. A unit is named by its directory, group or batch number.
+function(_muster_join_units target unit)
+  foreach(other ${ARGN})
+    set_property(TARGET ${target} PROPERTY MUSTER_UNIT_OF_${other} ${unit})
+  endforeach()
 endfunction()
 
 # Replaces CMake's unity units of `target` with units that include the same sources by relative path. CMake writes
@@ -81,6 +104,10 @@ function(_muster_relocate_unity_units target)
       math(EXPR count "${count} + 1")
     endif()
     string(REPLACE "/" "_" group ${UNITY_GROUP})
+    get_target_property(joined_unit ${target} MUSTER_UNIT_OF_${group})
+    if(NOT joined_unit MATCHES "NOTFOUND$")
+      set(group ${joined_unit})
+    endif()
     list(APPEND groups ${group})
     file(RELATIVE_PATH path ${PROJECT_SOURCE_DIR} ${source})
     string(APPEND includes_${group} "#include \"${path}\"\n")
@@ -107,12 +134,25 @@ function(muster_enable_fast_build)
   set_target_properties(muster_compiled_once PROPERTIES UNITY_BUILD OFF)
   target_link_libraries(muster_compiled_once PUBLIC Boost::json spdlog::spdlog PRIVATE muster_options OpenSSL::SSL)
 
-  foreach(layer core io daemon)
-    _muster_add_precompiled_header(${layer} cmake/fast_build/${layer}.hpp)
-  endforeach()
+  _muster_add_precompiled_header(core "")
+  _muster_add_precompiled_header(io core)
+  _muster_add_precompiled_header(daemon io)
   # A precompiled header is only valid for units that have the same macro definitions.
   target_link_libraries(muster_pch_io PRIVATE muster_compiled_once)
   target_link_libraries(muster_pch_daemon PRIVATE muster_compiled_once muster_version)
+
+  # These units instantiate many of the same templates. GCC would need too much memory for the joined ones.
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+    _muster_join_units(muster_cli top show trace)
+    _muster_join_units(muster_cli setup migrate)
+    _muster_join_units(muster_cluster_core 0 1)
+    _muster_join_units(muster_daemon apps_diagnosis health_http queries)
+    _muster_join_units(muster_daemon lifecycle_state dns_edge gossip lb marathon_mesos)
+    _muster_join_units(muster_daemon network policy self_test)
+    _muster_join_units(muster_dev_core 0 1)
+    _muster_join_units(muster_edge_core 0 1)
+    _muster_join_units(muster_lb_io 1 2)
+  endif()
 
   get_property(directories DIRECTORY ${PROJECT_SOURCE_DIR} PROPERTY SUBDIRECTORIES)
   foreach(directory ${directories})

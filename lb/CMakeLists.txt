@@ -27,7 +27,7 @@ if(MUSTER_BPF_DRIVER AND MUSTER_BPF_CLANG AND libbpf_FOUND)
   set(bpf_sources io/bpf/driver.cpp io/bpf/kernel.cpp io/bpf/pins.cpp io/bpf/table.cpp
     ${CMAKE_CURRENT_BINARY_DIR}/bpf_object.cpp)
   # libbpf needs kernel headers that conflict with the C library's in one translation unit.
-  set_source_files_properties(${bpf_sources} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
+  set_source_files_properties(${bpf_sources} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   set(bpf_libraries PkgConfig::libbpf)
   set(MUSTER_BPF ON PARENT_SCOPE)
 else()

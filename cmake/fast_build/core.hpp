@@ -107,8 +107,9 @@ inline void use_cluster_types(Task& task, Agent& agent, Framework& framework, Ma
                               ClusterDelta& delta, Observation& observation) {
   TaskKey key;
   AgentId agent_id;
+  FrameworkId framework_id;
   Change<Task> change;
-  use_keys(key, agent_id);
+  use_keys(key, agent_id, framework_id);
   use_elements(task, label, port, member, problem, network, change);
   use_values(agent, framework, master, allocation, delta, observation);
   use_shared(task);
