@@ -21,8 +21,8 @@ function(_muster_linked_libraries target result)
   set(${result} ${visited} PARENT_SCOPE)
 endfunction()
 
-# Defines the library muster_pch_<layer>, which precompiles fast_build/<layer>.hpp. That header includes the one of `lower_layer`.
-function(_muster_add_precompiled_header layer lower_layer)
+# Defines the library muster_pch_<layer>, which precompiles `source`. That header includes the one of `lower_layer`.
+function(_muster_add_precompiled_header layer source lower_layer)
   set(target muster_pch_${layer})
   file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/${target}.cpp CONTENT "")
   add_library(${target} STATIC ${PROJECT_BINARY_DIR}/${target}.cpp)
@@ -30,7 +30,7 @@ function(_muster_add_precompiled_header layer lower_layer)
   target_link_libraries(${target} PRIVATE muster_options)
   # A relative name keeps the header identical in every clone, so that clones share the compiler cache.
   target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR})
-  target_precompile_headers(${target} PRIVATE <cmake/fast_build/${layer}.hpp>)
+  target_precompile_headers(${target} PRIVATE <${source}>)
   set_property(TARGET ${target} PROPERTY MUSTER_LAYER_LIBRARIES ${target})
   if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     return()
@@ -134,9 +134,9 @@ function(muster_enable_fast_build)
   set_target_properties(muster_compiled_once PROPERTIES UNITY_BUILD OFF)
   target_link_libraries(muster_compiled_once PUBLIC Boost::json spdlog::spdlog PRIVATE muster_options OpenSSL::SSL)
 
-  _muster_add_precompiled_header(core "")
-  _muster_add_precompiled_header(io core)
-  _muster_add_precompiled_header(daemon io)
+  _muster_add_precompiled_header(core cmake/fast_build/core.hpp "")
+  _muster_add_precompiled_header(io cmake/fast_build/io.hpp core)
+  _muster_add_precompiled_header(daemon cmake/fast_build/daemon.hpp io)
   # A precompiled header is only valid for units that have the same macro definitions.
   target_link_libraries(muster_pch_io PRIVATE muster_compiled_once)
   target_link_libraries(muster_pch_daemon PRIVATE muster_compiled_once muster_version)

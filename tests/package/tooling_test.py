@@ -82,7 +82,8 @@ find_program(CMAKE_CXX_COMPILER NAMES clang++-19 c++)
 project(sample CXX)
 include(cmake/MusterModule.cmake)
 include(cmake/FastBuild.cmake)
-_muster_add_precompiled_header(sample library.hpp)
+_muster_add_precompiled_header(lower library.hpp "")
+_muster_add_precompiled_header(sample upper.hpp lower)
 muster_library(sample SOURCES sample.cpp)
 _muster_relocate_unity_units(muster_sample)
 _muster_use_precompiled_header(muster_sample sample)
@@ -91,6 +92,8 @@ _muster_use_precompiled_header(muster_sample sample)
     def setUp(self):
         self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.install_library("version-1")
+        (self.directory / "upper.hpp").write_text("#pragma once\n#include <library.hpp>\n")
+        os.utime(self.directory / "upper.hpp", (1e9, 1e9))
 
     def install_library(self, version):
         """Writes a system header with an old modification time, as a package manager does."""
