@@ -72,7 +72,7 @@ if(MUSTER_BPF)
   target_compile_definitions(lb_scenarios PRIVATE MUSTER_HAS_BPF)
   doctest_discover_tests(lb_scenarios TEST_PREFIX "bpf:" TEST_LIST lb_scenarios_bpf
     EXTRA_ARGS --no-version  # any argument will do: doctest's script derives its file name from the arguments
-    PROPERTIES LABELS lb LABELS bpf TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT MUSTER_LB_DRIVER=bpf)
+    PROPERTIES LABELS lb LABELS scenario LABELS bpf TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT MUSTER_LB_DRIVER=bpf)
 endif()
 
 muster_pytest("namespaces: a daemon without CAP_SYS_ADMIN serves a container that bypasses the node" e2e/lb/namespace_test.py TIMED)

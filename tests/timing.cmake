@@ -1,13 +1,15 @@
 # Labels the C++ test cases that have a time limit, which a busy machine could miss. tests/run leaves them to
 # `tests/stage timing`. CTest reads this file after it has discovered all test cases.
-set_tests_properties(
-  # lb
+set(lb_cases
   "a few foreign flushes in a row are each mended at once, and a stream of them is not"
-  "flushed iptables rules for IPVS are restored within 2 s"
   "a connection costs the same among ten thousand VIPs as among ten"
   "no client is refused during a rolling restart of backends that are slow to listen"
   "a VIP's open connections, their bytes and the time to connect are shown"
-  "whoever looks sees the connections of this moment"
+  "whoever looks sees the connections of this moment")
+list(TRANSFORM lb_cases PREPEND "bpf:" OUTPUT_VARIABLE bpf_cases)
+set_tests_properties(
+  ${lb_cases} ${bpf_cases}
+  "flushed iptables rules for IPVS are restored within 2 s"
   # gossip
   "100,000 records published and fetched by a newcomer delay no heartbeat"
   "100,000 records of one shard, as VIPs are, delay no heartbeat either"
@@ -20,17 +22,7 @@ set_tests_properties(
   "an unresponsive or refusing address does not use up the connect timeout"
   PROPERTIES LABELS timing)
 
-# These cases can time out on an overloaded machine, so each claims a whole core (see test_slots in common.sh).
-set(load_sensitive
-  "many namespaces are served, and a change reaches them all")
-set_tests_properties(${load_sensitive} PROPERTIES PROCESSORS 4)
-
-# The bpf stage runs them, and the load balancer's cases with time limits. There they run alone.
-foreach(name ${load_sensitive}
-    "whoever looks sees the connections of this moment"
-    "a few foreign flushes in a row are each mended at once, and a stream of them is not"
-    "a connection costs the same among ten thousand VIPs as among ten"
-    "no client is refused during a rolling restart of backends that are slow to listen"
-    "a VIP's open connections, their bytes and the time to connect are shown")
-  set_tests_properties("bpf:${name}" PROPERTIES RUN_SERIAL TRUE)
-endforeach()
+# This case can time out on an overloaded machine, so it claims a whole core (see test_slots in common.sh), or runs alone.
+set(load_sensitive "many namespaces are served, and a change reaches them all")
+set_tests_properties("${load_sensitive}" PROPERTIES PROCESSORS 4)
+set_tests_properties("bpf:${load_sensitive}" PROPERTIES RUN_SERIAL TRUE)

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <sched.h>
 #include <sys/resource.h>
 
 #include <doctest/doctest.h>
@@ -152,8 +153,28 @@ struct Crowd {
   Node node{net.node};
 };
 
+/// Keeps this thread, and the threads that it starts, on the current CPU.
+class SingleCpu {
+ public:
+  SingleCpu() {
+    REQUIRE(::sched_getaffinity(0, sizeof previous_, &previous_) == 0);
+    cpu_set_t current{};
+    const auto cpu = static_cast<std::size_t>(::sched_getcpu());
+    CPU_SET(cpu, &current);
+    REQUIRE(::sched_setaffinity(0, sizeof current, &current) == 0);
+  }
+  SingleCpu(const SingleCpu&) = delete;
+  SingleCpu& operator=(const SingleCpu&) = delete;
+  ~SingleCpu() { ::sched_setaffinity(0, sizeof previous_, &previous_); }
+
+ private:
+  cpu_set_t previous_{};
+};
+
 TEST_CASE("a connection costs the same among ten thousand VIPs as among ten") {
   MUSTER_NEEDS_NETNS();
+  // The time of a connection depends on whether its server runs on the client's CPU.
+  const SingleCpu single_cpu;
   constexpr int kPairs = 21;
   const Crowd few{10};
   const Crowd all{kVips};
