@@ -40,7 +40,7 @@ bool has_group_label(const Labels& labels) {
   });
 }
 
-PortLabels labels_of(const Labels& labels, std::size_t index) {
+PortLabels labels_of_port(const Labels& labels, std::size_t index) {
   const std::string prefix = std::string{kPrefix} + std::to_string(index) + '_';
   PortLabels out;
   for (auto at = labels.lower_bound(prefix); at != labels.end() && at->first.starts_with(prefix);
@@ -128,7 +128,7 @@ AppRules read_rules(std::string_view app, const Labels& labels,
   const auto group_of_app = value_of(labels, "HAPROXY_GROUP");
   bool in_scope = is_served(scope, group_of_app);
   for (std::size_t index = 0; index < count; ++index) {
-    const PortLabels own = labels_of(labels, index);
+    const PortLabels own = labels_of_port(labels, index);
     const auto group = own.find("GROUP");
     if (!is_served(scope, group == own.end() ? group_of_app : group->second)) continue;
     in_scope = true;
