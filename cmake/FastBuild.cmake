@@ -50,8 +50,8 @@ function(_muster_add_precompiled_header layer source lower_layer)
   target_compile_options(${target} PRIVATE -fpch-codegen)
   target_sources(${target} PRIVATE ${header}.pch)
   set_source_files_properties(${header}.pch PROPERTIES GENERATED ON LANGUAGE CXX SKIP_PRECOMPILE_HEADERS ON
-    OBJECT_DEPENDS ${header}.pch COMPILE_OPTIONS "-xnone;-Wno-unused-command-line-argument")
-  # The unused functions refer to libraries that a program may not link.
+    OBJECT_DEPENDS ${header}.pch COMPILE_OPTIONS "-xnone;-fdata-sections;-Wno-unused-command-line-argument")
+  # The unused functions and their data refer to libraries that a program may not link.
   target_link_options(${target} INTERFACE LINKER:--gc-sections)
 
   if(lower_layer)
