@@ -26,3 +26,20 @@ set_tests_properties(
 set(load_sensitive "many namespaces are served, and a change reaches them all")
 set_tests_properties("${load_sensitive}" PROPERTIES PROCESSORS 4)
 set_tests_properties("bpf:${load_sensitive}" PROPERTIES RUN_SERIAL TRUE)
+
+# These cases test models and size limits rather than parsers or threads, and take minutes under a sanitizer. The stages asan and
+# tsan leave them to asan_full and tsan_full.
+set_tests_properties(
+  "edge proxy: HAProxy matches the cluster after any sequence of events"
+  "edge routes: 10,000 random sets of labels go where marathon-lb's rules send them"
+  "edge ownership: with random apps, instance changes cause no reload and no fallthrough"
+  "edge ownership: the number of apps without tasks is limited"
+  "in an hour of restarts and lost events no healthy instance is excluded"
+  "100,000 records in one shard replicate to an existing and a new node"
+  "100,000 records in many shards replicate to an existing and a new node"
+  "a shard that is full takes changes, and room that was made"
+  "two shards for each of 10,000 agents fit, and empty ones take no place from more"
+  "more empty shards than are remembered lose the oldest first"
+  "waiting tasks are bounded"
+  "a flood of names that nobody answers for leaves room for others"
+  PROPERTIES LABELS large)
