@@ -5,10 +5,6 @@
 #include <clang-tidy/ClangTidyModuleRegistry.h>
 #include <clang/AST/ExprCXX.h>
 #include <clang/AST/StmtCXX.h>
-#include <clang/Frontend/CompilerInstance.h>
-#include <clang/Frontend/FrontendPluginRegistry.h>
-#include <memory>
-#include <string>
 #include <vector>
 
 namespace {
@@ -37,30 +33,6 @@ class SkipSystemHeaders : public clang::tidy::ClangTidyCheck {
     result.Context->setTraversalScope(scope);
   }
 };
-
-/// Makes the parser skip the function bodies of system headers, which then need no instantiation.
-/// Clang still parses those that are constexpr or have a deduced return type.
-class SkipSystemBodies : public clang::PluginASTAction {
-  struct Consumer : clang::ASTConsumer {
-    bool shouldSkipFunctionBody(clang::Decl* function) override {
-      return function->getASTContext().getSourceManager().isInSystemHeader(function->getLocation());
-    }
-  };
-
-  std::unique_ptr<clang::ASTConsumer> CreateASTConsumer(clang::CompilerInstance& compiler,
-                                                        llvm::StringRef /*file*/) override {
-    compiler.getFrontendOpts().SkipFunctionBodies = true;
-    return std::make_unique<Consumer>();
-  }
-  bool ParseArgs(const clang::CompilerInstance& /*compiler*/,
-                 const std::vector<std::string>& /*arguments*/) override {
-    return true;
-  }
-  ActionType getActionType() override { return AddBeforeMainAction; }
-};
-
-const clang::FrontendPluginRegistry::Add<SkipSystemBodies> kParserPlugin{
-    "muster-skip-system-bodies", "Skips the function bodies of system headers"};
 
 /// Returns the parts of a statement that run with it. They exclude the body of a lambda.
 std::vector<const clang::Stmt*> parts_of(const clang::Stmt& statement) {
