@@ -1,7 +1,6 @@
 # Labels the C++ test cases that have a time limit, which a busy machine could miss. tests/run leaves them to
 # `tests/stage timing`. CTest reads this file after it has discovered all test cases.
 set(lb_cases
-  "a few foreign flushes in a row are each mended at once, and a stream of them is not"
   "a connection costs the same among ten thousand VIPs as among ten"
   "no client is refused during a rolling restart of backends that are slow to listen"
   "a VIP's open connections, their bytes and the time to connect are shown"
@@ -9,6 +8,7 @@ set(lb_cases
 list(TRANSFORM lb_cases PREPEND "bpf:" OUTPUT_VARIABLE bpf_cases)
 set_tests_properties(
   ${lb_cases} ${bpf_cases}
+  "a few foreign flushes in a row are each mended at once, and a stream of them is not"
   "flushed iptables rules for IPVS are restored within 2 s"
   # gossip
   "100,000 records published and fetched by a newcomer delay no heartbeat"
