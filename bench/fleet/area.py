@@ -57,7 +57,7 @@ def measure_cluster(bench: Any, nodes: int, scenarios: list[str]) -> Outcome:
     for failure in fleet.clients.failures[:10]:
         bench.note(f"failed request from {failure}")
     events -= initial_events
-    # No daemon stops, so every verdict of a failure detector is false.
+    # No daemon stops, so every detected failure is a false positive.
     return Outcome(nodes, usage, events["verdict"], events["late"], fleet.clients.requests, len(fleet.clients.failures))
 
 
