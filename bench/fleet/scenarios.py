@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from fleet.clients import Clients
+from fleet.scheduling import prioritize_gossip
 from fleet.usage import Measurement, Meter
 from operations.marathon import MARATHON_PORT, MASTER_ADDRESS, STANDBY_ADDRESS, call
 from testkit import wait_until
@@ -21,6 +22,7 @@ class Fleet:
     def __init__(self, bench: Any, cluster: Cluster) -> None:
         self._bench, self.cluster = bench, cluster
         pids = {node: entry["pid"] for node, entry in zip(cluster.nodes, cluster.listing()["nodes"])}
+        prioritize_gossip(pids.values())
         self._meter = Meter(pids)
         self.clients = Clients({node: Namespace(f"/proc/{pid}/ns/net") for node, pid in pids.items()})
 
@@ -94,9 +96,9 @@ def running_fleet(bench: Any, nodes: int) -> Iterator[Fleet]:
               upgradeStrategy={"minimumHealthCapacity": 1, "maximumOverCapacity": 0.2},
               healthChecks=[{"protocol": "MESOS_HTTP", "path": "/health", "delaySeconds": 1, "intervalSeconds": 2}])
     with Cluster([web, app("/resident", nodes)], nodes=nodes, options=["--marathon"], build=bench.build_dir, start_timeout=240) as cluster:
+        fleet = Fleet(bench, cluster)
         cluster.wait_for_members()
         cluster.wait_for_backends(instances)
         time.sleep(bench.size(10, 0))  # the heartbeat subscriptions of a growing cluster expire
-        fleet = Fleet(bench, cluster)
         with fleet.clients:
             yield fleet
