@@ -3,24 +3,22 @@
 100 daemons saturate two cores. The fair scheduler then limits each to 2% of a core, so 10 ms of any work can pause a whole daemon for
 half a second. Its peers rightly report that as a failure. On separate machines, nodes do not compete in this way.
 """
+import contextlib
 import os
 import pathlib
-from collections.abc import Iterable
 
 
-def gossip_thread(pid: int) -> int:
-    """Returns the oldest thread of that name, because a thread that it starts inherits the name."""
-    for task in pathlib.Path(f"/proc/{pid}/task").iterdir():
-        if (task / "comm").read_text().strip() == "gossip":
-            return int(task.name)
-    raise RuntimeError(f"cannot prioritize gossip: process {pid} has no thread of that name")
+def schedule_round_robin(pid: int) -> None:
+    """Gives the daemon's threads real-time priority. Gossip runs on one half of the cores, and all other threads on the other half.
 
-
-def prioritize_gossip(pids: Iterable[int]) -> None:
-    """Runs the gossip threads in turn at real-time priority. They get only half of the cores, so that they starve no other thread."""
+    The other threads need the priority too: if they were preempted, they could hold a lock for which the gossip thread waits.
+    """
     cpus = sorted(os.sched_getaffinity(0))
-    if len(cpus) < 2:
+    half = len(cpus) // 2
+    if not half:
         raise RuntimeError("the fleet benchmark needs at least two cores")
-    for thread in map(gossip_thread, pids):
-        os.sched_setaffinity(thread, cpus[-(len(cpus) // 2):])
-        os.sched_setscheduler(thread, os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(1))
+    for thread in pathlib.Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
+            is_gossip = (thread / "comm").read_text().strip() == "gossip"
+            os.sched_setaffinity(int(thread.name), cpus[half:] if is_gossip else cpus[:half])
+            os.sched_setscheduler(int(thread.name), os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(1))
