@@ -2,20 +2,24 @@
 
 Two daemons follow clusters of 1,000 and 10,000 VIPs, with ten tasks per VIP, and perform each operation in turn. An operation's
 excess growth is the ratio of their CPU times, divided by the ratio of their output sizes. All results are printed.
+No app fails on these nodes. The status assesses each failing app, and outage.py measures that case.
 
 `--only 'growth:trace|records'` measures the operations that match a regular expression, and `--only growth.routes:records` does so
 within one group. Such a run does not replace the group's saved result.
 """
 import collections
 import contextlib
+import json
 import re
 import statistics
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
+from edge.haproxy import Proxy
 from growth import operations, outage, small_operations
 from growth.node import CHANGES_PER_SECOND, Node, running_node
 from growth.operations import EXEMPT, Cost
+from testkit import wait_until
 
 Row: Any = None  # set by bench/run
 MAX_EXCESS = 2  # allows for deeper trees and more cache misses; a pass over the whole cluster approaches 10
@@ -33,6 +37,24 @@ sockets = "DIRECTORY"
 certificates = "DIRECTORY/certificates"
 additions = "DIRECTORY/edge.d"
 """
+
+
+@contextlib.contextmanager
+def node_with_all_features(bench: Any, vips: int) -> Iterator[Node]:
+    """Also runs HAProxy, without which every app with an ingress route would fail."""
+    with running_node(bench, vips, sections=ALL_FEATURES) as node, contextlib.ExitStack() as stack:
+        edge = node.daemon.directory / "edge"
+        wait_until((edge / "haproxy.cfg").exists, "the daemon has written HAProxy's configuration")
+        with node.namespace.entered():
+            stack.callback(Proxy(node.daemon.directory, ["-f", str(edge / "haproxy.cfg"), "-f", str(edge / "backends")]).close)
+        yield node
+
+
+def require_working_apps(node: Node) -> None:
+    def failing_apps() -> Any:
+        return json.loads(node.daemon.get("/v1/status", 60))["apps"]["failing"]
+
+    wait_until(lambda: not failing_apps(), "no app fails", detail=failing_apps)
 
 
 def median_cost(measure: Callable[[], Cost], repeats: int) -> Cost:
@@ -72,6 +94,7 @@ def measure_group(bench: Any, name: str, nodes: list[Node]) -> list[Any]:
         costs = []
         for node in nodes:
             with node.namespace.entered():
+                require_working_apps(node)
                 costs.append(GROUPS[name](bench, node))
         for operation in costs[0]:
             pairs[operation].append((costs[0][operation], costs[1][operation]))
@@ -103,7 +126,7 @@ def run(bench: Any) -> list[Any]:
     if groups := [name for name in GROUPS if any(row.startswith(name) for row in wanted)]:
         vips = bench.size(1_000, 20)
         with contextlib.ExitStack() as stack:
-            nodes = [stack.enter_context(running_node(bench, size, sections=ALL_FEATURES)) for size in (vips, 10 * vips)]
+            nodes = [stack.enter_context(node_with_all_features(bench, size)) for size in (vips, 10 * vips)]
             rows += [row for name in groups for row in measure_group(bench, name, nodes)]
     rows += [outage.measure(bench, Row, name) for name in outage.OUTAGES if bench.only in name]
     return rows + [small_operations.compare(bench, Row, name) for name in small_operations.COMPARISONS if bench.only in name]

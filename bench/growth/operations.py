@@ -49,7 +49,7 @@ COMMAND_ARGUMENTS = {
 # These commands change something, or read only the host and its files.
 OTHER_COMMANDS = {"agent", "check", "check-config", "reload", "cleanup", "resolv", "docker", "network", "keys", "drain", "undrain", "import",
                   "help", "version"}
-FOUND_A_PROBLEM = 3  # an exit status; the node has no HAProxy, for example
+FOUND_A_PROBLEM = 3  # an exit status
 TIMEOUT_SECONDS = 120
 
 
