@@ -23,7 +23,8 @@ from testkit import wait_until
 
 Row: Any = None  # set by bench/run
 MAX_EXCESS = 2  # allows for deeper trees and more cache misses; a pass over the whole cluster approaches 10
-REPEATS = 3  # of a request or command in each round
+REPEATS = 3  # of a request in each round
+CHEAP_SECONDS, CHEAP_REPEATS_FACTOR = 0.02, 5
 ALL_FEATURES = """[gossip]
 insecure = true
 [network.dcos]
@@ -58,7 +59,11 @@ def require_working_apps(node: Node) -> None:
 
 
 def median_cost(measure: Callable[[], Cost], repeats: int) -> Cost:
-    return sorted((measure() for _ in range(repeats)), key=lambda cost: cost.cpu_seconds)[repeats // 2]
+    """Repeats a cheap request more often, because the daemon's other work can dominate several samples in a row."""
+    costs = [measure() for _ in range(repeats)]
+    if min(cost.cpu_seconds for cost in costs) < CHEAP_SECONDS:
+        costs += [measure() for _ in range(repeats * (CHEAP_REPEATS_FACTOR - 1))]
+    return sorted(costs, key=lambda cost: cost.cpu_seconds)[len(costs) // 2]
 
 
 def is_selected(bench: Any, operation: str) -> bool:
