@@ -1,4 +1,4 @@
-"""Counts the instructions per DNS query and per task update with callgrind. System calls and the kernel's work are not included."""
+"""Counts the instructions of frequent operations with callgrind. System calls and the kernel's work are not included."""
 
 import functools
 import pathlib
@@ -14,7 +14,7 @@ from testkit.budgets import check_budget, has_budgets, is_recording
 require_programs("valgrind")
 
 PROGRAM = BUILD / "tests/cost_workloads"
-WORKLOADS = ["dns_a", "dns_srv", "dns_nxdomain", "task_update"]
+WORKLOADS = ["dns_a", "dns_srv", "dns_nxdomain", "task_update", "marathon_time"]
 FEW_TASKS, MANY_TASKS = 60, 600
 TOLERANCE = 0.1  # covers patch releases of the toolchain, and glibc's choice of string functions for the CPU
 MAX_GROWTH = 1.3  # for ten times the tasks; ordered maps grow logarithmically

@@ -22,6 +22,7 @@
 #include "dns/core/answer.hpp"
 #include "dns/core/catalog.hpp"
 #include "lb/core/vip_table.hpp"
+#include "marathon/core/timestamp.hpp"
 
 namespace {
 
@@ -119,6 +120,13 @@ Operation task_updates(Node& node, std::size_t tasks) {
   };
 }
 
+/// Timestamps are a large part of the cost of reading Marathon's apps.
+void parse_marathon_time(std::size_t /*operation*/) {
+  if (marathon::parse_timestamp("2019-03-18T19:20:37.127Z") != 1'552'936'837'127) {
+    throw std::runtime_error{"unexpected time"};
+  }
+}
+
 void print_toolchain() {
 #ifdef __clang__
   std::cout << "Clang " << __clang_major__;
@@ -134,6 +142,8 @@ void run_workloads(std::size_t tasks) {
   measure("dns_srv", queries(node, "_", "._tcp.marathon.mesos", dns::type::kSrv, true));
   measure("dns_nxdomain", queries(node, "missing-", ".marathon.mesos", dns::type::kA, false));
   measure("task_update", task_updates(node, tasks));
+  parse_marathon_time(0);  // the first call binds library functions
+  measure("marathon_time", parse_marathon_time);
 }
 
 }  // namespace
