@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from fleet.clients import Clients
-from fleet.scheduling import schedule_round_robin
+from fleet.scheduling import can_schedule_round_robin, schedule_round_robin
 from fleet.usage import Measurement, Meter
 from operations.marathon import MARATHON_PORT, MASTER_ADDRESS, STANDBY_ADDRESS, call
 from testkit import wait_until
@@ -22,8 +22,11 @@ class Fleet:
     def __init__(self, bench: Any, cluster: Cluster) -> None:
         self._bench, self.cluster = bench, cluster
         pids = {node: entry["pid"] for node, entry in zip(cluster.nodes, cluster.listing()["nodes"])}
-        for pid in pids.values():
-            schedule_round_robin(pid)
+        if can_schedule_round_robin():
+            for pid in pids.values():
+                schedule_round_robin(pid)
+        else:
+            bench.note("real-time scheduling is not available, so a small machine may declare live nodes dead")
         self._meter = Meter(pids)
         self.clients = Clients({node: Namespace(f"/proc/{pid}/ns/net") for node, pid in pids.items()})
 

@@ -1,11 +1,17 @@
 """Keeps the daemons of a large cluster on a small machine from delaying each other's heartbeats.
 
-100 daemons saturate two cores. The fair scheduler then limits each to 2% of a core, so 10 ms of any work can pause a whole daemon for
+100 busy daemons saturate two cores. The fair scheduler then limits each to 2% of a core, so 10 ms of any work can pause a whole daemon for
 half a second. Its peers rightly report that as a failure. On separate machines, nodes do not compete in this way.
 """
 import contextlib
 import os
 import pathlib
+import subprocess
+
+
+def can_schedule_round_robin() -> bool:
+    """Returns false on one core, or without the permission, which containers often lack."""
+    return len(os.sched_getaffinity(0)) > 1 and subprocess.run(["chrt", "--rr", "1", "true"], capture_output=True).returncode == 0
 
 
 def schedule_round_robin(pid: int) -> None:
@@ -15,8 +21,6 @@ def schedule_round_robin(pid: int) -> None:
     """
     cpus = sorted(os.sched_getaffinity(0))
     half = len(cpus) // 2
-    if not half:
-        raise RuntimeError("the fleet benchmark needs at least two cores")
     for thread in pathlib.Path(f"/proc/{pid}/task").iterdir():
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
             is_gossip = (thread / "comm").read_text().strip() == "gossip"
