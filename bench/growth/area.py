@@ -129,6 +129,7 @@ def run(bench: Any) -> list[Any]:
     rows = []
     wanted = [row for row in ROWS if bench.only.partition(":")[0] in row]
     if groups := [name for name in GROUPS if any(row.startswith(name) for row in wanted)]:
+        bench.install_peers()
         vips = bench.size(1_000, 20)
         with contextlib.ExitStack() as stack:
             nodes = [stack.enter_context(node_with_all_features(bench, size)) for size in (vips, 10 * vips)]
