@@ -141,7 +141,7 @@ def test_report_rejects_unsuitable_results(tmp_path, results):
 def test_full_report_keeps_only_the_figures_of_optional_benchmarks(tmp_path):
     text = PAGE.replace("| Memory |", "| Large | | | | `scale.cpu.million` |\n| Memory |")
     assert report(tmp_path, [*DNS, MEMORY, result("scale.cpu.million", "46 s", "-", 1)], text=text)[0] == 0
-    status, page = report(tmp_path, [one | {"commit": "def5678"} for one in DNS], "--allow-missing", text=text)
+    status, page = report(tmp_path, [one | {"commit": "def5678", "date": "2030-01-01"} for one in DNS], "--allow-missing", text=text)
     assert status == 0 and "| Memory | not measured | | |" in page
     assert "| Large | 46 s |" in page and "at commit abc1234: `scale.*`." in page
 
@@ -152,6 +152,11 @@ def test_partial_report_attributes_each_row_to_its_latest_run(tmp_path):
     page = report(tmp_path, [MEMORY | {"muster": "17 MB", "commit": "def5678", "machine": "four CPUs"}], "--partial")[1]
     assert "| Knot | 4 µs |" in page and "| Memory | 17 MB |" in page
     assert "at commit abc1234, except" in page and "at commit def5678, on four CPUs: `dns.memory`." in page
+
+
+def test_report_joins_the_runs_of_one_day_and_machine(tmp_path):
+    page = report(tmp_path, [*DNS, MEMORY | {"commit": "def5678"}])[1]
+    assert "at commits abc1234, def5678. The machine" in page and "except" not in page
 
 
 def test_summary_has_the_figures_without_targets(tmp_path):
