@@ -47,7 +47,7 @@ def rules_reloaded(r):
 
 def listed(room):
     """Returns the lines of muster's IPv4 rules and routes on node 1, without the sets that traffic fills."""
-    return room.sh(1, "nft -s list table ip muster 2>/dev/null | sed -E '/set retried|set used_|set udp_overflow|map udp_responses/,/^\t}/d'; "
+    return room.sh(1, "nft -s list table ip muster 2>/dev/null | sed -E '/set retried|set refusals_|set used_|set udp_overflow|map udp_responses/,/^\t}/d'; "
                       "ip route show table all proto 109; ip route show table all proto 110").splitlines()
 
 
