@@ -26,7 +26,7 @@ std::chrono::minutes parse_utc_offset(std::string_view offset) {
 /// The year, month, day, hour, minute and second.
 using Fields = std::array<int, 6>;
 
-/// Does not use split(), which is several times slower. Marathon lists five times for each task.
+/// Avoids split(), which allocates. Marathon lists about five timestamps for each task.
 std::optional<Fields> parse_fields(std::string_view text) {
   const auto is_separator = [](char c) {
     return c == '-' || c == ':' || c == 'T' || c == 't' || c == ' ';
