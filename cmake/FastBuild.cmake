@@ -1,7 +1,8 @@
 # MUSTER_FAST_BUILD shortens compile times. Packages and benchmarks do not use it, because it prevents inlining.
 #
 # - Each layer has a precompiled header, which extends the one of the layer below it and instantiates common templates.
-# - Clang compiles the inline functions of that header once, into a library, instead of into every unit.
+# - Clang compiles the inline functions of that header once, into a library, instead of into every unit. The busiest
+#   ones are also optimized.
 # - Asio is compiled once.
 # - Clones share the compiler cache, and a cache miss does not run the preprocessor twice.
 
@@ -22,6 +23,7 @@ function(_muster_linked_libraries target result)
 endfunction()
 
 # Defines the library muster_pch_<layer>, which precompiles `source`. That header includes the one of `lower_layer`.
+# Further arguments are compiler options for the header's own functions.
 function(_muster_add_precompiled_header layer source lower_layer)
   set(target muster_pch_${layer})
   file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/${target}.cpp CONTENT "")
@@ -50,7 +52,7 @@ function(_muster_add_precompiled_header layer source lower_layer)
   target_compile_options(${target} PRIVATE -fpch-codegen)
   target_sources(${target} PRIVATE ${header}.pch)
   set_source_files_properties(${header}.pch PROPERTIES GENERATED ON LANGUAGE CXX SKIP_PRECOMPILE_HEADERS ON
-    OBJECT_DEPENDS ${header}.pch COMPILE_OPTIONS "-xnone;-fdata-sections;-Wno-unused-command-line-argument")
+    OBJECT_DEPENDS ${header}.pch COMPILE_OPTIONS "-xnone;-fdata-sections;-Wno-unused-command-line-argument;${ARGN}")
   # The unused functions and their data refer to libraries that a program may not link.
   target_link_options(${target} INTERFACE LINKER:--gc-sections)
 
@@ -123,6 +125,17 @@ function(_muster_relocate_unity_units target)
   set_target_properties(${target} PROPERTIES UNITY_BUILD OFF)
 endfunction()
 
+# The tests start about ten thousand programs, most of them muster-dev, and relocations take much of each start.
+function(_muster_shorten_program_starts)
+  target_link_options(muster_options INTERFACE -no-pie)
+  find_library(static_ssl libssl.a NO_CACHE)
+  find_library(static_crypto libcrypto.a NO_CACHE)
+  if(static_ssl AND static_crypto AND MUSTER_MOLD)
+    # The archives come first, so the shared libraries are not needed.
+    target_link_options(muster-dev PRIVATE ${static_ssl} ${static_crypto} LINKER:--as-needed)
+  endif()
+endfunction()
+
 # Applies the fast build to the targets of all subdirectories. Call it after they are defined.
 function(muster_enable_fast_build)
   set(sources ${PROJECT_SOURCE_DIR}/cmake/fast_build)
@@ -134,7 +147,16 @@ function(muster_enable_fast_build)
   set_target_properties(muster_compiled_once PROPERTIES UNITY_BUILD OFF)
   target_link_libraries(muster_compiled_once PUBLIC Boost::json spdlog::spdlog PRIVATE muster_options OpenSSL::SSL)
 
+  if(NOT MUSTER_SANITIZE)
+    _muster_shorten_program_starts()
+  endif()
+
   _muster_add_precompiled_header(core cmake/fast_build/core.hpp "")
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND MUSTER_MOLD)
+    # The linker takes these copies, which come first. This is no layer below core: Clang 19 loses macros in that chain.
+    _muster_add_precompiled_header(optimized cmake/fast_build/optimized.hpp "" -O2)
+    set_property(TARGET muster_pch_core PROPERTY MUSTER_LAYER_LIBRARIES muster_pch_optimized muster_pch_core)
+  endif()
   _muster_add_precompiled_header(io cmake/fast_build/io.hpp core)
   _muster_add_precompiled_header(daemon cmake/fast_build/daemon.hpp io)
   # A precompiled header is only valid for units that have the same macro definitions.

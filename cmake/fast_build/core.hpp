@@ -1,5 +1,6 @@
 #pragma once
-// The precompiled header of targets that do not use Asio: the standard library and base/.
+// The precompiled header of targets that do not use Asio: optimized.hpp, the rest of the standard
+// library, and base/.
 
 #include <algorithm>
 #include <array>
@@ -34,61 +35,27 @@
 #include "base/result.hpp"
 #include "base/text.hpp"
 #include "base/time.hpp"
-#include "cmake/fast_build/instantiate.hpp"
+#include "cmake/fast_build/optimized.hpp"
 
 namespace muster::fast_build {
 
-inline void use_strings(std::string& text, std::string_view view, const char* literal) {
-  const std::string& fixed = text;
-  text = literal + fixed + literal + fixed + ' ' + (fixed + literal) + (fixed + fixed);
-  text =
-      literal + std::string{view} + std::string(1, ' ') + (fixed + ' ') + (fixed + text.substr(1));
-  text += fixed;
-  text += view;
-  text += literal;
-  text += ' ';
-  text = view;
-  text = literal;
-  text.append(literal, 1).append(1, ' ').append(view).insert(0, fixed).replace(0, 1, fixed);
-  text.erase(text.find(' '), text.find(literal) + text.find(fixed) + text.rfind(' '));
-  text.reserve(view.find(' ') + view.find(view) + view.find(literal) + view.rfind(' '));
-  text.resize(view.find_first_of(literal) + view.find_first_not_of(literal));
-  if (fixed == literal || fixed == view || view == literal || view.substr(1) == view) text.clear();
-  if (fixed.starts_with(literal) || view.starts_with(literal) || view.ends_with(literal)) text = {};
-  text = std::string{fixed.begin(), fixed.end()};
-  std::vector<std::string> all;
-  all.emplace_back(view);
-  all.emplace_back(literal);
-  std::ranges::sort(all);
-  if (std::ranges::find(all, fixed) == all.end()) all.resize(1);
-  std::filesystem::path path = std::filesystem::path{fixed} / literal / fixed;
-  use_elements(path);
-  text = path.string();
-}
-
-inline void use_standard_types(std::string& text, std::string_view view, std::size_t size,
-                               unsigned number, std::uint16_t half, std::uint8_t octet,
-                               std::byte byte, std::int64_t integer, TimePoint time,
+inline void use_standard_types(std::string& text, std::size_t size, unsigned number,
+                               std::uint16_t half, std::int64_t integer, TimePoint time,
                                Duration duration) {
   std::pair<std::string, std::string> pair;
   std::vector<std::string> texts;
   std::function<void()> function;
-  use_keys(text, view, size, number, half);
-  use_elements(octet, byte, integer, time, duration, pair, texts);
+  use_keys(size, number, half);
+  use_elements(integer, time, duration, pair, texts);
   use_values(function);
-  std::vector<std::uint8_t>(size).resize(size);
-  std::vector<std::byte>(size).resize(size);
-  use_map(text, text);
-  use_map(text, size);
   use_map(text, number);
   use_map(text, texts);
   use_map(text, time);
   Result<std::string, std::string> result{boost::system::in_place_value, text};
   use_values(result);
-  time = std::min(time + duration, std::max(time - duration, time + std::chrono::seconds{1}));
-  if (time - time < duration || time - time >= std::chrono::seconds{1}) {
-    duration = std::chrono::duration_cast<Duration>(time - time);
-  }
+  std::filesystem::path path = std::filesystem::path{text} / text.c_str() / std::as_const(text);
+  use_elements(path);
+  text = path.string();
 }
 
 inline void use_addresses(IpAddress& address, Endpoint& endpoint, Port& port, Prefix& prefix,
