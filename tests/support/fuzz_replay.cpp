@@ -4,16 +4,37 @@
 #include <filesystem>
 #include <fstream>
 #include <iterator>
+#include <map>
 #include <string>
 #include <vector>
 
-extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size);
+#include "tests/support/fuzz_target.hpp"
 
-// Stands in for libFuzzer's main: runs the target over every file of the folders it is given.
+namespace {
+
+std::map<std::string, muster::testing::FuzzTarget>& fuzz_targets() {
+  static std::map<std::string, muster::testing::FuzzTarget> targets;
+  return targets;
+}
+
+}  // namespace
+
+bool muster::testing::register_fuzz_target(const char* name, FuzzTarget target) {
+  fuzz_targets().emplace(name, target);
+  return true;
+}
+
+// Stands in for libFuzzer's main: runs the named target over every file of the given directories.
 // An empty corpus is a failure, not a pass.
 int main(int argc, char** argv) {
+  const auto target = fuzz_targets().find(argc > 1 ? argv[1] : "");
+  if (target == fuzz_targets().end()) {
+    std::fputs("usage: fuzz_replay TARGET DIRECTORY...\nTARGET is one of:\n", stderr);
+    for (const auto& known : fuzz_targets()) std::fprintf(stderr, "  %s\n", known.first.c_str());
+    return 2;
+  }
   std::size_t replayed = 0;
-  for (int i = 1; i < argc; ++i) {
+  for (int i = 2; i < argc; ++i) {
     std::vector<std::filesystem::path> files;
     for (const auto& entry : std::filesystem::recursive_directory_iterator{argv[i]}) {
       if (entry.is_regular_file()) files.push_back(entry.path());
@@ -24,7 +45,7 @@ int main(int argc, char** argv) {
       const std::string bytes{std::istreambuf_iterator<char>{in}, {}};
       std::printf("%s\n", file.c_str());
       std::fflush(stdout);  // so that a crash names its input
-      LLVMFuzzerTestOneInput(reinterpret_cast<const std::uint8_t*>(bytes.data()), bytes.size());
+      target->second(reinterpret_cast<const std::uint8_t*>(bytes.data()), bytes.size());
       ++replayed;
     }
   }

@@ -71,6 +71,19 @@ void Netns::enter() const {
   if (::setns(fd_, CLONE_NEWNET) != 0) fail("setns");
 }
 
+void Netns::run_on_thread(void (*function)(void*), void* argument) const {
+  std::exception_ptr failure;
+  std::thread{[&] {
+    try {
+      enter();
+      function(argument);
+    } catch (...) {
+      failure = std::current_exception();
+    }
+  }}.join();
+  if (failure) std::rethrow_exception(failure);
+}
+
 std::string Netns::shell(const std::string& command) const {
   return run([&command] { return run_shell(command); });
 }

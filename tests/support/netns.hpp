@@ -29,22 +29,13 @@ class Netns {
   template <class Function>
   auto run(Function function) const {
     using Value = std::invoke_result_t<Function>;
-    std::exception_ptr failure;
-    std::conditional_t<std::is_void_v<Value>, std::optional<int>, std::optional<Value>> value;
-    std::thread{[&] {
-      try {
-        enter();
-        if constexpr (std::is_void_v<Value>) {
-          function();
-        } else {
-          value.emplace(function());
-        }
-      } catch (...) {
-        failure = std::current_exception();
-      }
-    }}.join();
-    if (failure) std::rethrow_exception(failure);
-    if constexpr (!std::is_void_v<Value>) return std::move(*value);
+    if constexpr (std::is_void_v<Value>) {
+      run_on_thread([](void* erased) { (*static_cast<Function*>(erased))(); }, &function);
+    } else {
+      std::optional<Value> value;
+      run([&] { value.emplace(function()); });
+      return std::move(*value);
+    }
   }
 
   /// Moves the calling thread inside, for good.
@@ -58,6 +49,9 @@ class Netns {
   std::string path() const;
 
  private:
+  /// Not a template, because std::thread and std::function compile slowly for hundreds of lambdas.
+  void run_on_thread(void (*function)(void*), void* argument) const;
+
   int fd_ = -1;
 };
 
