@@ -227,7 +227,7 @@ class Cluster:
                     raise AssertionError(error) from None
             return True
 
-        wait_until(lambda: has_backends() and condition(), what)
+        wait_until(lambda: has_backends() and condition(), what, interval=0.1)
         has_backends()
 
     def wait_for_members(self) -> None:

@@ -186,11 +186,11 @@ insecure = true
         """Waits for a network problem that mentions all identifiers, and returns its text."""
         __tracebackhide__ = True
         return wait_until(lambda: next((text for text in self.get().get("problems", []) if mentions(text, *identifiers)), ""),
-                          f"node {self.number} reports a problem with {identifiers}", interval=0.25)
+                          f"node {self.number} reports a problem with {identifiers}")
 
     def wait_for_no_problems(self) -> None:
         __tracebackhide__ = True
-        wait_until(lambda: self.get().get("problems") == [], f"node {self.number} has no network problems", interval=0.25)
+        wait_until(lambda: self.get().get("problems") == [], f"node {self.number} has no network problems")
 
 
 class Container(Host):

@@ -182,7 +182,7 @@ def test_node_with_old_state_revives_no_task(nodes, recovering):
             assert nodes.tasks(node) == set(master.tasks), f"node {node} has revived or lost tasks"
         return nodes.tasks(away) == set(master.tasks) and sum(map(nodes.publishes, everyone)) == 1
 
-    wait_until(has_merged, "the nodes have one publisher and the master's tasks")
+    wait_until(has_merged, "the nodes have one publisher and the master's tasks", interval=0.1)
 
 
 @pytest.mark.parametrize("keeps_state, answers_calls, has_masters", [(False, True, True), (True, False, True), (True, True, False)],
@@ -214,7 +214,7 @@ def test_moved_host_that_keeps_its_agent_id_does_not_merge_clusters(nodes, keeps
     def all_report_conflict():
         return check_separation() and all(mentions(nodes.conflict(node), production.address, staging.address) for node in nodes.daemons)
 
-    wait_until(all_report_conflict, "both clusters report the two leaders")
+    wait_until(all_report_conflict, "both clusters report the two leaders", interval=0.1)
     assert nodes.daemons[moved].metric('muster_problem{kind="cluster_conflict"}') == 1
 
     publisher = 11 if nodes.publishes(11) else 12
@@ -222,7 +222,7 @@ def test_moved_host_that_keeps_its_agent_id_does_not_merge_clusters(nodes, keeps
     production.fail_over()
     production.tasks["web.new"] = 31001
     nodes.start(publisher, production, (11, 12, moved))
-    wait_until(lambda: check_separation() and all("web.new" in nodes.tasks(node) for node in (11, 12)), "production gets updates")
+    wait_until(lambda: check_separation() and all("web.new" in nodes.tasks(node) for node in (11, 12)), "production gets updates", interval=0.1)
     nodes.wait_for_tasks(staging, 21, moved)
 
 

@@ -179,7 +179,7 @@ def test_gap_with_another_default_route_causes_no_restart(overlay, node):
     gap_start = time.monotonic()
     set_address(node, None)
     node.wait_for_problem(FIRST)
-    wait_until(lambda: time.monotonic() - gap_start > 4, "the gap is longer than the delay of a prompt move")
+    wait_until(lambda: time.monotonic() - gap_start > 4, "the gap is longer than the delay of a prompt move", interval=0.1)
     set_address(node, FIRST)
     check_node_serves_at(overlay, node, FIRST)
     assert node.log().count("is starting") == started

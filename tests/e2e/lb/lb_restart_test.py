@@ -104,9 +104,9 @@ def test_kernel_keeps_its_backends_after_a_crash_and_still_ejects_them(node):
             return ports == expected
 
         servers[31002].close()
-        wait_until(lambda: has_ports({31001}), "the refusing backend is ejected")
+        wait_until(lambda: has_ports({31001}), "the refusing backend is ejected", interval=0.1)
         stack.enter_context(socket.create_server((SERVER_A, 31002), backlog=1024))
-        wait_until(lambda: has_ports({31001, 31002}), "the backend returns")
+        wait_until(lambda: has_ports({31001, 31002}), "the backend returns", interval=0.1)
         with mesos.StubMaster(tcp_state(old=31000)):
             wait_until(lambda: kernel_ports(node) == {31000}, "the saved state applies once the master confirms it")
 

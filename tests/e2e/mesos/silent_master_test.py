@@ -171,7 +171,7 @@ def test_old_leader_that_wakes_up_during_the_recovery_is_ignored(daemon, masters
         old_requests = masters[0].state_requests()
     seen = set()
     attempts = masters[1].state_requests() + (6 if mode == "stream" else 1)
-    wait_until(lambda: seen.add(tuple(tasks(daemon))) or masters[1].state_requests() >= attempts, "the daemon retries")
+    wait_until(lambda: seen.add(tuple(tasks(daemon))) or masters[1].state_requests() >= attempts, "the daemon retries", interval=0.1)
     assert seen == {tuple(OLD_TASK)}
     masters[1].recovering = False
     wait_until(lambda: NEW_TASK[0] in tasks(daemon), "the new leader's task arrives")

@@ -131,7 +131,7 @@ def test_forward_accept_opens_the_firewall_and_cleanup_restores_it(firewall, lis
             assert not a.has_dns() and not a.reaches(b.address)
             return mentions(one.api.problems().get("self_test", ""), *blocking_chains, "lb.forward_accept")
 
-        wait_until(fails_and_is_reported, "the problem names the chains", detail=one.api.problems)
+        wait_until(fails_and_is_reported, "the problem names the chains", detail=one.api.problems, interval=0.1)
 
         one.configure(NETWORK_CONFIG, lb="forward_accept = true")
         one.restart()
