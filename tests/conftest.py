@@ -2,9 +2,14 @@
 
 import os
 import pathlib
+import sys
 import tempfile
 
 import pytest
+
+# Compiling testkit takes longer than many tests run. Its bytecode goes to build/, so that root owns no file among the sources.
+sys.pycache_prefix = str(pathlib.Path(__file__).resolve().parents[1] / "build/pycache")
+sys.dont_write_bytecode = False
 
 pytest.register_assert_rewrite("testkit")  # must precede the first import
 

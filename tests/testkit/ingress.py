@@ -20,6 +20,7 @@ from .waiting import wait_until
 from .web import Handler, Server
 
 INSTANCE_PORT = 31000  # of tasks 0 to 99; each further hundred has the next port
+SYSTEM_CERTIFICATES = pathlib.Path("/etc/ssl/certs")
 STREAM_CONFIG = """
 node.address = "10.77.0.1"
 mesos.masters = ["http://127.0.0.1:5050"]
@@ -88,6 +89,8 @@ class EdgeNode:
             self.files = self.disk / "edge"
             run("mount", "-t", "tmpfs", "-o", "size=32m", "none", self.disk, check=True)  # small enough for a test to fill
             stack.callback(run, "umount", "--lazy", self.disk)
+            if SYSTEM_CERTIFICATES.is_dir():  # HAProxy would spend most of each start and check on loading them
+                run("mount", "-t", "tmpfs", "none", SYSTEM_CERTIFICATES, check=True)
             self._servers = stack.enter_context(contextlib.ExitStack())
             stack.enter_context(watch_log("HAProxy log", self._haproxy_log))
             self._haproxy = stack.enter_context(contextlib.ExitStack())
