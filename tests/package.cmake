@@ -11,6 +11,7 @@ muster_script_test("tooling: dependencies, skips and test reports" LABELS unit
 muster_pytest("tooling: the benchmark runner and its report" package/bench_test.py LABELS unit TIMEOUT 120)
 muster_pytest("tooling: the verdicts of benchmarks" package/bench_verdict_test.py LABELS unit)
 muster_pytest("tooling: lint finds the co_await expressions that GCC 12 miscompiles" package/await_lint_test.py LABELS lint)
+muster_pytest("tooling: CI reports its background work" package/stage_test.py LABELS unit)
 add_executable(skip_samples support/skip_samples.cpp)
 target_link_libraries(skip_samples PRIVATE muster_test_main)
 
