@@ -75,7 +75,7 @@ def expect_timeout(cluster, arguments, status, *patterns):
         assert done.returncode != SUCCESS, done
         return done.returncode == status and all(re.search(pattern, done.stdout + done.stderr) for pattern in patterns)
 
-    wait_until(reports_the_cause, "the command reports why it timed out", detail=lambda: cluster.muster(1, *arguments))
+    wait_until(reports_the_cause, "the command reports why it timed out", detail=lambda: cluster.muster(1, *arguments), interval=0.1)
 
 
 def start(cluster, node, *command, **variables):

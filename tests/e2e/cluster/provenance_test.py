@@ -338,9 +338,9 @@ def test_missing_agent_delays_no_other_task(nodes):
         assert all("db.b" in nodes.tasks(node) for node in everyone), "a node has dropped the task of the missing agent"
         return all(nodes.tasks(node) == set(master.tasks) for node in everyone)
 
-    wait_until(is_current, "all nodes have replaced the task on the registered agent")
+    wait_until(is_current, "all nodes have replaced the task on the registered agent", interval=0.1)
     master.recovering, master.tasks = False, master.tasks | {"api.b": 31002}
-    wait_until(is_current, "all nodes have the tasks of the returned agent")
+    wait_until(is_current, "all nodes have the tasks of the returned agent", interval=0.1)
 
 
 @pytest.mark.parametrize("order", [(11, 12, 13, 14), (14, 13, 12, 11)], ids=["observers_first", "observers_last"])
@@ -365,7 +365,7 @@ def test_updates_reach_all_nodes_during_an_upgrade_from_0_4_0_and_a_rollback(nod
         if step % 2:
             master.fail_over()
         master.tasks = {"web.0": 31000, f"web.{step}": 31000 + step}
-        wait_until(is_current, f"all nodes have the task of step {step}", detail=lambda: {one: nodes.tasks(one) for one in order})
+        wait_until(is_current, f"all nodes have the task of step {step}", detail=lambda: {one: nodes.tasks(one) for one in order}, interval=0.1)
 
 
 @pytest.mark.parametrize("name, warns", [("muster", True), ("production", False)])

@@ -41,7 +41,7 @@ def check_gate_fails(*causes, address="127.0.0.1"):
         assert done.returncode in (1, 3), done.stdout
         return done.returncode == 3 and mentions(done.stderr, *causes)
 
-    wait_until(names_cause, f"the gate names {causes}")
+    wait_until(names_cause, f"the gate names {causes}", interval=0.1)
 
 
 class MarathonHandler(Handler):

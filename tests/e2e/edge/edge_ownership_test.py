@@ -207,7 +207,7 @@ def test_random_instance_changes_send_no_request_to_another_app(node):
             return all((got == app) == (app in node.tasks) for app, got in results.items())
 
         node.wait_for_instances()
-        wait_until(is_current, "HAProxy has the current instances")
+        wait_until(is_current, "HAProxy has the current instances", interval=0.1)
     assert node.haproxy_state()["pid"] == pid
 
 

@@ -141,7 +141,7 @@ def test_results_survive_the_loss_of_marathon_and_of_the_querying_node_together(
     try:
         with cluster.daemon_killed(watcher):
             end = time.monotonic() + WATCHER_GRACE_SECONDS + 3
-            wait_until(lambda: time.monotonic() > end or any(cluster.backends(node) != 2 for node in others))
+            wait_until(lambda: time.monotonic() > end or any(cluster.backends(node) != 2 for node in others), interval=0.1)
             assert [cluster.backends(node) for node in others] == [2, 2]
         cluster.wait_for_backends(2)
         series, = (line for line in cluster.scrape(others[0]).splitlines() if line.startswith("muster_marathon_reachable{"))

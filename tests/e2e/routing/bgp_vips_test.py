@@ -74,7 +74,7 @@ def test_short_restart_withdraws_nothing(site, node, stop):
         getattr(node, stop)()
         assert all(connect_through(site.client, site.vip, 80, [site.listener]) for _ in range(20))
         node.start()
-        wait_until(lambda: node.api.metric(VIPS_OFFERED) == 1, "the new daemon renews the lease")
+        wait_until(lambda: node.api.metric(VIPS_OFFERED) == 1, "the new daemon renews the lease", interval=0.1)
         return [received_withdrawals(site) - before] if time.monotonic() - began < SHORT_RESTART_SECONDS else None
 
     assert wait_until(restart, "the daemon restarts in time") == [0]
