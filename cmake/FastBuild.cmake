@@ -1,8 +1,8 @@
 # MUSTER_FAST_BUILD shortens compile times. Packages and benchmarks do not use it, because it prevents inlining.
 #
 # - Each layer has a precompiled header, which extends the one of the layer below it and instantiates common templates.
-# - Clang compiles the inline functions of that header once, into a library, instead of into every unit. The busiest
-#   ones are also optimized.
+# - Clang compiles the inline functions of that header once, into a library, instead of into every unit. The most
+#   frequently called ones are also optimized.
 # - Asio is compiled once.
 # - Clones share the compiler cache, and a cache miss does not run the preprocessor twice.
 
@@ -125,8 +125,8 @@ function(_muster_relocate_unity_units target)
   set_target_properties(${target} PROPERTIES UNITY_BUILD OFF)
 endfunction()
 
-# The tests start about ten thousand programs, most of them muster-dev, and relocations take much of each start.
-function(_muster_shorten_program_starts)
+# The tests start thousands of processes, many of them muster-dev. Relocations dominate their startup time.
+function(_muster_reduce_startup_time)
   target_link_options(muster_options INTERFACE -no-pie)
   find_library(static_ssl libssl.a NO_CACHE)
   find_library(static_crypto libcrypto.a NO_CACHE)
@@ -148,12 +148,13 @@ function(muster_enable_fast_build)
   target_link_libraries(muster_compiled_once PUBLIC Boost::json spdlog::spdlog PRIVATE muster_options OpenSSL::SSL)
 
   if(NOT MUSTER_SANITIZE)
-    _muster_shorten_program_starts()
+    _muster_reduce_startup_time()
   endif()
 
   _muster_add_precompiled_header(core cmake/fast_build/core.hpp "")
   if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND MUSTER_MOLD)
-    # The linker takes these copies, which come first. This is no layer below core: Clang 19 loses macros in that chain.
+    # The linker takes these copies, because they come first. core does not chain to this header, because Clang 19 then
+    # drops a macro of the standard library.
     _muster_add_precompiled_header(optimized cmake/fast_build/optimized.hpp "" -O2)
     set_property(TARGET muster_pch_core PROPERTY MUSTER_LAYER_LIBRARIES muster_pch_optimized muster_pch_core)
   endif()

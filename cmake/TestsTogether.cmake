@@ -85,7 +85,7 @@ function(_tests_unit unit)
         endif()
       endforeach()
     endforeach()
-    if(source MATCHES "([a-z_]+_fuzz)\\.cpp$")
+    if(source MATCHES "([a-z0-9_]+_fuzz)\\.cpp$")
       list(APPEND headers "#include \"tests/support/fuzz_target.hpp\"\n")
       string(APPEND bodies "#undef LLVMFuzzerTestOneInput\n#define LLVMFuzzerTestOneInput ${CMAKE_MATCH_1}\n#include \"${path}\"\n"
         "MUSTER_REGISTER_FUZZ_TARGET(${CMAKE_MATCH_1})\n}\n")

@@ -20,7 +20,7 @@ add_library(muster_test_main STATIC support/doctest_main.cpp support/golden.cpp 
 set_source_files_properties(support/source_dir.cpp PROPERTIES COMPILE_DEFINITIONS "MUSTER_SOURCE_DIR=\"${PROJECT_SOURCE_DIR}\"")
 target_link_libraries(muster_test_main PUBLIC doctest::doctest muster_options)
 target_include_directories(muster_test_main PUBLIC ${PROJECT_SOURCE_DIR})
-# Compiles each assertion to one call. An exception in its expression then fails and ends the test case.
+# Compiles each assertion to one call. The assertion then does not catch an exception from its expression.
 target_compile_definitions(muster_test_main PUBLIC DOCTEST_CONFIG_SUPER_FAST_ASSERTS)
 
 find_package(ZLIB REQUIRED)

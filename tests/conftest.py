@@ -8,8 +8,9 @@ import tempfile
 import pytest
 
 # Compiling testkit takes longer than many tests run. Its bytecode goes to build/, so that root owns no file among the sources.
-sys.pycache_prefix = str(pathlib.Path(__file__).resolve().parents[1] / "build/pycache")
-sys.dont_write_bytecode = False
+BUILD_ROOT = pathlib.Path(__file__).resolve().parents[1] / "build"
+if os.access(BUILD_ROOT, os.W_OK):
+    sys.pycache_prefix, sys.dont_write_bytecode = str(BUILD_ROOT / "pycache"), False
 
 pytest.register_assert_rewrite("testkit")  # must precede the first import
 

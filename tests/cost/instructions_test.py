@@ -8,7 +8,7 @@ import tempfile
 
 import pytest
 
-from testkit import BUILD, require_programs, run, skip
+from testkit import BUILD, find_program, require_programs, run, skip
 from testkit.budgets import check_budget, has_budgets, is_recording
 
 require_programs("valgrind")
@@ -40,6 +40,8 @@ def test_instructions_match_the_budget(workload):
     section = f"instructions: {BUILD.resolve().name}, {platform.machine()}, {toolchain}"
     if not has_budgets(section) and not is_recording():
         skip(f"no budgets are recorded for {section}")
+    if BUILD.name == "quick" and not find_program("mold"):
+        skip("the budgets of the preset quick assume mold, without which it optimizes no templates")
     check_budget(section, workload, instructions(FEW_TASKS)[workload], TOLERANCE)
 
 

@@ -9,7 +9,7 @@ from typing import TypeVar
 
 LIMIT = 90  # seconds to wait for any condition, on a machine that is busy with other tests
 INTERVAL = 0.1  # seconds between two calls of a condition
-BACKOFF_SHARE, MAX_INTERVAL = 1 / 8, 1  # with backoff, the interval grows to this share of the time waited, up to a second
+BACKOFF_FRACTION, MAX_INTERVAL = 1 / 8, 1  # with backoff, the interval grows to this fraction of the time waited, up to a second
 
 T = TypeVar("T")
 
@@ -26,7 +26,7 @@ def backoff_interval(waited: float) -> float:
     """Returns the next interval of a wait. Benchmarks and the timing stage measure their waits, so they do not back off."""
     if "pytest" not in sys.modules or os.environ.get("MUSTER_TIMING") == "1":
         return INTERVAL
-    return min(max(waited * BACKOFF_SHARE, INTERVAL), MAX_INTERVAL)
+    return min(max(waited * BACKOFF_FRACTION, INTERVAL), MAX_INTERVAL)
 
 
 def poll(condition: Callable[[], T], timeout: float = LIMIT, interval: float | None = INTERVAL) -> T:
