@@ -20,7 +20,7 @@ namespace muster::fast_build {
 
 template <class... T>
 bool use_comparisons(const T&... values) {
-  return ((values == values && values <=> values == 0 && std::less<T>{}(values, values)) && ...);
+  return ((values == values && (values <=> values) == 0 && std::less<T>{}(values, values)) && ...);
 }
 
 inline void use_strings(std::string& text, std::string_view view, const char* literal) {
