@@ -24,7 +24,7 @@ bool muster::testing::register_fuzz_target(const char* name, FuzzTarget target) 
   return true;
 }
 
-// Stands in for libFuzzer's main: runs the named target over every file of the given directories.
+// Replaces libFuzzer's main. It runs the named target over every file of the given directories.
 // An empty corpus is a failure, not a pass.
 int main(int argc, char** argv) {
   const auto target = fuzz_targets().find(argc > 1 ? argv[1] : "");
