@@ -60,8 +60,6 @@ upstreams = []
 # Keys that exist only for moments or need a larger setup. Every other documented key must appear in a response.
 RARE_KEYS = {f"VipSummary.backend.{flag}" for flag in ("ejected", "starting", "standby", "pending", "last_resort")}
 RARE_KEYS.add("Backend.host_endpoint")  # see docker/docker_test.py
-RARE_KEYS |= {f"AppHealth.facts.{key}" for key in  # see app_health_test.py
-              ("app", "kind", "node", "caller", "target", "detail", "failed", "total", "since_seconds", "last_seconds")}
 RARE_KEYS |= {f"Networks.restart.{key}" for key in ("address", "container", "reachable")}  # see network_changes_test.py
 
 
@@ -357,6 +355,12 @@ def drained_task(api):
         api.cluster.muster(1, "undrain", task)
 
 
+def shadowed_app(api):
+    api.start_all()
+    # The ingress reports the fact only after the route has been shadowed for some seconds.
+    wait_until(lambda: json.loads(api.expect(200, "/v1/diagnosis/app?app=www").body)["health"]["facts"], "the health record lists a fact")
+
+
 def unreachable_daemon(api):
     api.stop_haproxy()
     api.configure_node_3(None)
@@ -388,7 +392,7 @@ def missing_state(api):
 
 # These are functions instead of cases, so that the coverage case can run those that were not selected.
 SCENARIOS = [ingress_without_haproxy, successful_requests, blocking_queries, conditional_requests, invalid_requests,
-             drained_task, unreachable_daemon, disabled_features, missing_state]
+             drained_task, shadowed_app, unreachable_daemon, disabled_features, missing_state]
 
 
 def test_specification_lists_exactly_the_routes_in_the_source():
