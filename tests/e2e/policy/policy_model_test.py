@@ -84,7 +84,10 @@ def send_udp(caller, server: Task, address, port):
         # The kernel limits the rate of ICMP errors, so the datagram is repeated until there is a result.
         for _ in range(LIMIT * 10):
             token = os.urandom(8)
-            client.send(token)
+            try:
+                client.send(token)
+            except ConnectionRefusedError:  # the error for the previous datagram arrived after the wait
+                return REFUSED
             while ready := select.select([receiver, client], [], [], 0.1)[0]:
                 if client in ready:
                     return REFUSED
