@@ -88,9 +88,10 @@ struct Topology {
     connect({node, "b0", "10.2.0.254/24 fd00:2::fe/64"},
             {backends, "eth0",
              "10.2.0.1/24 10.2.0.2/24 10.2.0.3/24 10.2.0.4/24 fd00:2::1/64 fd00:2::2/64"});
-    node.shell("sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1");
-    client.shell("ip route add default via 10.1.0.1; ip -6 route add default via fd00:1::1");
-    backends.shell("ip route add default via 10.2.0.254; ip -6 route add default via fd00:2::fe");
+    node.sysctl("net/ipv4/ip_forward", "1");
+    node.sysctl("net/ipv6/conf/all/forwarding", "1");
+    client.ip("route add 0.0.0.0/0 via 10.1.0.1\nroute add ::/0 via fd00:1::1");
+    backends.ip("route add 0.0.0.0/0 via 10.2.0.254\nroute add ::/0 via fd00:2::fe");
   }
 
   ~Topology() {
@@ -114,10 +115,13 @@ struct Topology {
 /// that a periodic reconciliation cannot satisfy a test of an immediate reaction.
 template <class Done>
 bool eventually(Done done, std::chrono::seconds limit = std::chrono::seconds{20}) {
-  const auto deadline = std::chrono::steady_clock::now() + limit;
+  const auto began = std::chrono::steady_clock::now();
   while (!done()) {
-    if (std::chrono::steady_clock::now() > deadline) return false;
-    std::this_thread::sleep_for(std::chrono::milliseconds{5});
+    const auto waited = std::chrono::steady_clock::now() - began;
+    if (waited > limit) return false;
+    // Many conditions start a process, so a long wait checks less often.
+    std::this_thread::sleep_for(std::clamp<std::chrono::nanoseconds>(
+        waited / 8, std::chrono::milliseconds{5}, std::chrono::milliseconds{50}));
   }
   return true;
 }

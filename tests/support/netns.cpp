@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <cstring>
 #include <fcntl.h>
+#include <fstream>
 #include <sched.h>
 #include <sstream>
 #include <stdexcept>
@@ -59,8 +60,9 @@ Netns::Netns() {
   }}.join();
   if (fd_ < 0) throw std::runtime_error{problem};
   // Link-local addresses too are there at once, and routes do not change under a test.
-  shell("sysctl -qw net.ipv6.conf.all.accept_dad=0 net.ipv6.conf.default.accept_dad=0");
-  shell("ip link set lo up");
+  sysctl("net/ipv6/conf/all/accept_dad", "0");
+  sysctl("net/ipv6/conf/default/accept_dad", "0");
+  ip("link set lo up");
 }
 
 Netns::~Netns() {
@@ -88,21 +90,32 @@ std::string Netns::shell(const std::string& command) const {
   return run([&command] { return run_shell(command); });
 }
 
+void Netns::ip(const std::string& commands) const {
+  shell("exec ip -batch - <<'END'\n" + commands + "\nEND");
+}
+
+void Netns::sysctl(const std::string& name, const std::string& value) const {
+  run([&] {
+    if (!(std::ofstream{"/proc/sys/" + name} << value << std::flush)) fail("sysctl " + name);
+  });
+}
+
 std::string Netns::path() const {
   return "/proc/" + std::to_string(::getpid()) + "/fd/" + std::to_string(fd_);
 }
 
 void connect(const VethEnd& a, const VethEnd& b) {
-  a.netns.shell("ip link add " + a.name + " type veth peer name " + b.name + " netns " +
-                b.netns.path());
+  std::string commands =
+      "link add " + a.name + " type veth peer name " + b.name + " netns " + b.netns.path() + '\n';
   for (const VethEnd* end : {&a, &b}) {
     std::istringstream addresses{end->addresses};
     for (std::string address; addresses >> address;) {
       // A fresh IPv6 address cannot be used for a second while duplicates are looked for.
       const std::string nodad = address.find(':') != std::string::npos ? " nodad" : "";
-      end->netns.shell("ip addr add " + address + " dev " + end->name + nodad);
+      commands += "addr add " + address + " dev " + end->name + nodad + '\n';
     }
-    end->netns.shell("ip link set " + end->name + " up");
+    end->netns.ip(commands + "link set " + end->name + " up");
+    commands.clear();
   }
 }
 

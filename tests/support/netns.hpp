@@ -45,6 +45,12 @@ class Netns {
   /// printed, if it fails.
   std::string shell(const std::string& command) const;
 
+  /// Runs `ip` commands, one per line, in a single process. Throws like shell().
+  void ip(const std::string& commands) const;
+
+  /// Writes a kernel parameter. `name` is its path below /proc/sys.
+  void sysctl(const std::string& name, const std::string& value) const;
+
   /// What `ip` takes for this namespace after the word netns, in any process of this user.
   std::string path() const;
 
