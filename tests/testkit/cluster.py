@@ -13,6 +13,7 @@ from typing import Any
 from . import dev_control
 from .api import Api
 from .logs import watch_log
+from .namespaces import join_namespaces, restoring_namespaces
 from .netns import Namespace
 from .programs import BUILD, background, run
 from .skips import require_namespaces, require_programs
@@ -21,6 +22,8 @@ from .waiting import LIMIT, NoResponse, wait_until
 
 WEB_URL = "http://web.marathon.l4lb.thisdcos.directory/"
 NODE_CONFIG = "/run/muster-dev/muster.toml"  # each node has a private /run
+NODE_NAMESPACES = ("pid_for_children", "net", "mnt", "uts")  # in the order in which muster-dev sends their descriptors
+PROXY_VARIABLES = ("http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY")
 
 Json = dict[str, Any]
 
@@ -101,7 +104,14 @@ class Cluster:
         return [self.dev_path, "exec", "--name", self.name, str(node), "--", *map(str, command)]
 
     def run(self, node: int, *command: object, **options: Any) -> subprocess.CompletedProcess[str]:
-        return run(*self.command(node, *command), **options)
+        """Runs a command on a node like `muster-dev exec`, whose own process would cost more than most commands."""
+        with dev_control.call(self.name, command="exec", node=node, container=False) as (body, descriptors):
+            environment = {**(options.pop("env", None) or os.environ), "PATH": body["path"]}
+            for name in PROXY_VARIABLES:
+                environment.pop(name, None)
+            with restoring_namespaces(*NODE_NAMESPACES):
+                join_namespaces(dict(zip(NODE_NAMESPACES, descriptors)), os.getcwd())
+                return run(*command, env=environment, **options)
 
     def output(self, node: int, *command: object) -> str:
         """Returns the standard output of a command on a node, whatever its exit status."""
@@ -113,6 +123,13 @@ class Cluster:
     def background(self, node: int, *command: object, **options: Any) -> contextlib.AbstractContextManager[subprocess.Popen[Any]]:
         """Runs a command on a node until the context closes. `options` are those of Popen."""
         return background(*self.command(node, *command), **options)
+
+    def http_client(self, node: int, per_second: int, *urls: str, host: str = "") -> contextlib.AbstractContextManager[subprocess.Popen[Any]]:
+        """Requests the URLs in turn, each over a new connection, until the context closes."""
+        headers = ["-H", "Connection: close", *(["-H", f"Host: {host}"] if host else [])]
+        # curl takes 15 ms of CPU to start, so each process sends many requests.
+        return self.background(node, "sh", "-c", 'while sleep 0.1; do curl -s -m 2 "$@"; done', "sh", "--rate", f"{per_second}/s",
+                               *headers, *urls * 20, stdout=subprocess.DEVNULL)
 
     def muster(self, node: int, *arguments: object) -> subprocess.CompletedProcess[str]:
         return self.run(node, self.muster_path, *arguments)

@@ -14,8 +14,8 @@ from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from .logs import watch_log
-from .namespaces import FLAGS, libc_call, private_namespaces
-from .netns import Namespace, address_family, restoring_namespace
+from .namespaces import FLAGS, libc_call, private_namespaces, restoring_namespaces
+from .netns import Namespace, address_family
 from .programs import program, sh
 from .skips import require_ipv6, require_namespaces, require_programs
 from .waiting import LIMIT, wait_until
@@ -55,7 +55,7 @@ class Container(Namespace):
         super().__init__(str(directory / container_id))
         self.id = container_id
         pathlib.Path(self.path).touch()
-        with restoring_namespace():
+        with restoring_namespaces("net"):
             libc_call("unshare", FLAGS["net"])
             libc_call("mount", b"/proc/thread-self/ns/net", self.path.encode(), None, MS_BIND, None)
 

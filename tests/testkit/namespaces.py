@@ -1,4 +1,4 @@
-"""Moves the calling thread into private namespaces. Threads and processes that it starts there inherit them."""
+"""Moves the calling thread into other namespaces. Threads and processes that it starts there inherit them."""
 
 import contextlib
 import ctypes
@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from .programs import run
 
 CLONE_FS = 0x00000200
-FLAGS = {"mnt": 0x00020000, "uts": 0x04000000, "net": 0x40000000}
+FLAGS = {"mnt": 0x00020000, "uts": 0x04000000, "net": 0x40000000, "pid_for_children": 0x20000000}
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -25,22 +25,35 @@ def ip(*commands: str) -> None:
 
 
 @contextlib.contextmanager
-def private_namespaces(*kinds: str) -> Iterator[None]:
-    """Enters new namespaces ("net", "mnt", "uts"; by default all three), with loopback up, and leaves them on exit."""
-    kinds = kinds or tuple(FLAGS)
-    directory = os.getcwd()
+def restoring_namespaces(*kinds: str) -> Iterator[None]:
+    """Returns the calling thread to its current namespaces of these kinds on exit."""
+    directory = os.getcwd() if "mnt" in kinds else None
     with contextlib.ExitStack() as stack:
-        originals = {kind: stack.enter_context(open(f"/proc/thread-self/ns/{kind}")) for kind in kinds}
-        libc_call("unshare", sum(FLAGS[kind] for kind in kinds))
+        originals = {kind: stack.enter_context(open(f"/proc/thread-self/ns/{kind}", "rb", buffering=0)).fileno() for kind in kinds}
         try:
-            if "mnt" in kinds:
-                run("mount", "--make-rprivate", "/", check=True)
-            if "net" in kinds:
-                ip("link set lo up")
             yield
         finally:
-            if "mnt" in kinds:
-                libc_call("unshare", CLONE_FS)  # setns refuses a thread that shares its root directory with others
-            for kind, original in originals.items():
-                libc_call("setns", original.fileno(), FLAGS[kind])
-            os.chdir(directory)
+            join_namespaces(originals, directory)
+
+
+def join_namespaces(descriptors: dict[str, int], directory: str | None = None) -> None:
+    """Moves the calling thread into existing namespaces. A mount namespace resets the working directory, so pass the new one."""
+    if "mnt" in descriptors:
+        libc_call("unshare", CLONE_FS)  # setns refuses a thread that shares its root directory with others
+    for kind, descriptor in descriptors.items():
+        libc_call("setns", descriptor, FLAGS[kind])
+    if directory and os.path.isdir(directory):
+        os.chdir(directory)
+
+
+@contextlib.contextmanager
+def private_namespaces(*kinds: str) -> Iterator[None]:
+    """Enters new namespaces ("net", "mnt", "uts"; by default all three), with loopback up, and leaves them on exit."""
+    kinds = kinds or ("mnt", "uts", "net")
+    with restoring_namespaces(*kinds):
+        libc_call("unshare", sum(FLAGS[kind] for kind in kinds))
+        if "mnt" in kinds:
+            run("mount", "--make-rprivate", "/", check=True)
+        if "net" in kinds:
+            ip("link set lo up")
+        yield

@@ -9,7 +9,7 @@ import subprocess
 from collections.abc import Iterator
 from typing import Any
 
-from .namespaces import FLAGS, libc_call
+from .namespaces import join_namespaces, restoring_namespaces
 from .programs import background, run
 
 CURRENT_PATH = "/proc/thread-self/ns/net"
@@ -19,16 +19,6 @@ _numbers = itertools.count()
 
 def address_family(address: str) -> socket.AddressFamily:
     return socket.AF_INET6 if ":" in address else socket.AF_INET
-
-
-@contextlib.contextmanager
-def restoring_namespace() -> Iterator[None]:
-    """Returns the calling thread to its current network namespace on exit."""
-    with open(CURRENT_PATH) as original:
-        try:
-            yield
-        finally:
-            libc_call("setns", original.fileno(), FLAGS["net"])
 
 
 class Namespace:
@@ -50,7 +40,8 @@ class Namespace:
 
     def ip(self, *commands: str) -> str:
         """Runs `ip` commands in one batch and returns their output."""
-        return self.run("ip", "-batch", "-", input="\n".join(commands), check=True).stdout
+        with self.entered():
+            return run("ip", "-batch", "-", input="\n".join(commands), check=True).stdout
 
     def background(self, *command: object, **options: Any) -> contextlib.AbstractContextManager[subprocess.Popen[Any]]:
         return background(*self.command(*command), **options)
@@ -58,8 +49,8 @@ class Namespace:
     @contextlib.contextmanager
     def entered(self) -> Iterator[None]:
         """Moves the calling thread into the namespace. Sockets, threads and processes that it creates there stay in it."""
-        with restoring_namespace(), open(self.path) as target:
-            libc_call("setns", target.fileno(), FLAGS["net"])
+        with restoring_namespaces("net"), open(self.path) as target:
+            join_namespaces({"net": target.fileno()})
             yield
 
     def sysctl(self, name: str, value: object) -> None:

@@ -1,5 +1,6 @@
 """Skips for missing prerequisites, in pytest and in plain scripts."""
 
+import functools
 import os
 import pathlib
 import sys
@@ -24,6 +25,7 @@ def require_programs(*names: str) -> None:
         skip(f"not installed: {', '.join(missing)}")
 
 
+@functools.cache  # creating and removing a namespace is slow
 def require_namespaces() -> None:
     if os.geteuid() != 0:
         skip("root is required to create network namespaces")

@@ -2,7 +2,6 @@
 
 import json
 import re
-import subprocess
 import time
 import urllib.parse
 
@@ -16,10 +15,6 @@ require_programs("haproxy")
 PROBLEM = 3  # the exit status
 HEALTH_CHECK = [{"protocol": "MESOS_HTTP", "path": "/health", "delaySeconds": 0, "gracePeriodSeconds": 0, "intervalSeconds": 1,
                  "timeoutSeconds": 20, "maxConsecutiveFailures": 0}]
-
-
-def client(cluster, node, *arguments):
-    return cluster.background(node, "sh", "-c", 'while sleep 0.2; do curl -s -m 2 "$@"; done', "sh", *arguments, stdout=subprocess.DEVNULL)
 
 
 @pytest.fixture(scope="module")
@@ -36,7 +31,7 @@ def incidents(module_directory):
     with Cluster(apps, options=["--edge"], config='[metrics]\nlisten = "0.0.0.0:61421"\n') as cluster:
         address = wait_until(lambda: cluster.get(2, "/v1/vips?vip=orders"))[0]["address"]
         wait_until(lambda: cluster.muster(2, "apps").returncode == 0, "no app fails")
-        with client(cluster, 2, f"http://{address}/"), client(cluster, 3, "-H", "Host: api.example.org", "http://10.66.0.1/health"):
+        with cluster.http_client(2, 5, f"http://{address}/"), cluster.http_client(3, 5, "http://10.66.0.1/health", host="api.example.org"):
             release.unlink()
             next(module_directory.glob("healthy.*")).unlink()
             cluster.began = time.time()
@@ -110,7 +105,7 @@ def test_apps_whose_tasks_never_fail(incidents):
     exits = {"cmd": "true", "backoffSeconds": 1, "backoffFactor": 1}
     for definition in (app("/deaf", 1, cmd="sleep 999"), app("/job", 1, portDefinitions=[], **exits), app("/forks", 1, **exits)):
         incidents.run(1, "curl", "-sf", "-d", json.dumps(definition), "http://10.66.0.250:8080/v2/apps", check=True)
-    with client(incidents, 2, "http://deaf.marathon.l4lb.thisdcos.directory/"):
+    with incidents.http_client(2, 5, "http://deaf.marathon.l4lb.thisdcos.directory/"):
         wait_until(lambda: failing(incidents, 3).get("/forks") == "crash_loop", detail=lambda: failing(incidents, 3))
         wait_until(lambda: health(incidents, 3, "/deaf").get("status", {}).get("reason") == "connection_refused", interval=1)
     assert "10.66.0.2" in health(incidents, 3, "/deaf")["status"]["cause"]

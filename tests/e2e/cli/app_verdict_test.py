@@ -56,8 +56,7 @@ def cluster(module_directory):
                            app("/crashes", 1, cmd="exit 1", healthChecks=CHECKS, **QUICK_RELAUNCH),
                            killed_by("MESOS_HTTP", "/mesos-check", module_directory), killed_by("HTTP", "/marathon-check", module_directory)):
             deploy(cluster, definition)
-        with cluster.background(2, "sh", "-c", 'while sleep 0.4; do curl -s -m 2 "$@"; done', "sh", "-H", "Host: errors.example.org",
-                                "http://10.66.0.1/health", *urls, stdout=subprocess.DEVNULL):
+        with cluster.http_client(2, 7, "http://10.66.0.1/health", *urls, host="errors.example.org"):
             yield cluster
 
 
