@@ -125,15 +125,25 @@ function(_muster_relocate_unity_units target)
   set_target_properties(${target} PROPERTIES UNITY_BUILD OFF)
 endfunction()
 
-# The tests start thousands of processes, many of them muster-dev. Relocations dominate their startup time.
+# The tests start muster and muster-dev thousands of times. Relocations and symbol lookups dominate their startup time.
 function(_muster_reduce_startup_time)
+  target_compile_options(muster_options INTERFACE -fno-pie)
   target_link_options(muster_options INTERFACE -no-pie)
-  find_library(static_ssl libssl.a NO_CACHE)
-  find_library(static_crypto libcrypto.a NO_CACHE)
-  if(static_ssl AND static_crypto AND MUSTER_MOLD)
-    # The archives come first, so the shared libraries are not needed.
-    target_link_options(muster-dev PRIVATE ${static_ssl} ${static_crypto} LINKER:--as-needed)
+  if(NOT MUSTER_MOLD)  # GNU ld searches an archive only for the objects that precede it
+    return()
   endif()
+  set(libraries)
+  # The last two are for Debian 13, whose libcrypto.a depends on them.
+  foreach(name ssl.a crypto.a sodium.a boost_json.a boost_url.a boost_container.a cares.a z.so.1 zstd.so.1)
+    unset(library)
+    find_library(library lib${name} NO_CACHE)
+    if(library)
+      list(APPEND libraries ${library})
+    endif()
+  endforeach()
+  # The archives come first, so their shared libraries are not needed.
+  target_link_options(muster PRIVATE LINKER:--as-needed ${libraries})
+  target_link_options(muster-dev PRIVATE LINKER:--as-needed ${libraries})
 endfunction()
 
 # Applies the fast build to the targets of all subdirectories. Call it after they are defined.
@@ -170,11 +180,10 @@ function(muster_enable_fast_build)
     _muster_join_units(muster_cli setup migrate)
     _muster_join_units(muster_cluster_core 0 1)
     _muster_join_units(muster_daemon apps_diagnosis health_http queries)
-    _muster_join_units(muster_daemon lifecycle_state dns_edge gossip lb marathon_mesos)
-    _muster_join_units(muster_daemon network policy self_test)
+    _muster_join_units(muster_daemon lifecycle_state dns_edge gossip lb marathon_mesos network policy self_test)
     _muster_join_units(muster_dev_core 0 1)
     _muster_join_units(muster_edge_core 0 1)
-    _muster_join_units(muster_lb_io 1 2)
+    _muster_join_units(muster_lb_io 0 1 2)
   endif()
 
   get_property(directories DIRECTORY ${PROJECT_SOURCE_DIR} PROPERTY SUBDIRECTORIES)

@@ -5,8 +5,8 @@
 # namespace: each unit first includes all headers of its sources, and `#pragma once` skips the later includes. If a source
 # opens a project namespace, a using-directive makes the real namespace visible in the wrapped one.
 #
-# This fails if names in an inner namespace hide those of an outer one, so a source that opens a namespace three levels
-# deep is compiled separately. So is a source whose SKIP_UNITY_BUILD_INCLUSION property is set before muster_test().
+# A name is then ambiguous if both an inner and an outer namespace declare it. To compile such a source separately, set its
+# SKIP_UNITY_BUILD_INCLUSION property before muster_test().
 # Sources without test cases are not wrapped. They come last in their unit, where their names cannot affect the tests.
 function(tests_together variable name)
   set(apart)
@@ -14,13 +14,10 @@ function(tests_together variable name)
   set(helpers)
   foreach(source ${ARGN})
     get_source_file_property(alone ${source} SKIP_UNITY_BUILD_INCLUSION)
-    file(STRINGS ${source} deep REGEX "^namespace [a-z_]+::[a-z_]+::" LIMIT_COUNT 1)
     if(alone OR IS_ABSOLUTE ${source})
       list(APPEND apart ${source})
     elseif(NOT source MATCHES "_test\\.cpp$")
       list(APPEND helpers ${source})
-    elseif(deep)
-      list(APPEND apart ${source})
     else()
       list(APPEND together ${source})
     endif()

@@ -1,9 +1,12 @@
+# In a unity unit, the names Plan, Change and nft of these tests would be ambiguous.
+set_source_files_properties(unit/lb/forward_test.cpp unit/lb/ipvs_plan_test.cpp unit/lb/netlink_test.cpp
+  PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+
 muster_test(lb_core_test LABEL unit
   SOURCES unit/lb/calls_test.cpp unit/lb/range_conflicts_test.cpp unit/lb/forward_test.cpp unit/lb/ipset_protocol_test.cpp unit/lb/netns_test.cpp unit/lb/outliers_test.cpp unit/lb/plan_test.cpp unit/lb/slots_test.cpp unit/lb/slow_start_test.cpp unit/lb/probe_schedule_test.cpp unit/lb/vip_table_test.cpp
     unit/lb/vip_outages_test.cpp
     unit/lb/superseded_test.cpp
   DEPENDS muster::lb::core)
-set_source_files_properties(unit/lb/netlink_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # its `nft` name is ambiguous
 muster_test(lb_io_test LABEL unit
   SOURCES unit/lb/balancer_test.cpp unit/lb/connections_test.cpp unit/lb/fake_driver_test.cpp unit/lb/ipset_client_test.cpp unit/lb/ipvs_plan_test.cpp unit/lb/limits_test.cpp unit/lb/netlink_test.cpp unit/lb/programmer_test.cpp unit/lb/backend_prober_test.cpp
     unit/lb/removed_slots_test.cpp
@@ -47,6 +50,7 @@ if(TARGET muster-ipset)
     list(APPEND without_ipvs ${CMAKE_CURRENT_BINARY_DIR}/without_ipvs/${file})
   endforeach()
   add_executable(muster_ipset_without_ipvs ${without_ipvs})
+  set_target_properties(muster_ipset_without_ipvs PROPERTIES UNITY_BUILD "${tests_together}")
   target_link_libraries(muster_ipset_without_ipvs PRIVATE muster_options ipset)
   muster_test(lb_ipset_test LABEL unit
     SOURCES unit/lb/ipset_rules_test.cpp
