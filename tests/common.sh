@@ -12,7 +12,7 @@ STAGE_LABELS='^(timing|bpf|vm|hosts|docker|page|alerts|extended|lint|long)$'
 test_slots() { echo $((4 * $(tools/jobs))); }
 
 # End-to-end tests wait even more.
-e2e_slots() { echo $((6 * $(tools/jobs))); }
+e2e_slots() { echo $((7 * $(tools/jobs))); }
 
 # run_tests STAGE PRESET [CTEST-ARGUMENT...]. A proxy cannot reach into the tests' network namespaces.
 run_tests() {
