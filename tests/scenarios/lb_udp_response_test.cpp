@@ -1,7 +1,9 @@
+#include <chrono>
 #include <cstdint>
 #include <cstring>
 #include <netinet/in.h>
 #include <sys/socket.h>
+#include <thread>
 
 #include <doctest/doctest.h>
 
@@ -152,24 +154,23 @@ TEST_CASE("the response to a direct request keeps its source address after a req
   Node node{net.node};
   node.add(task("1", {literal("11.9.0.1", 53, Protocol::udp)}, {"10.2.0.254:5353"}));
   // A connected socket accepts only responses from the address that it sends to.
-  const auto round_trip = [&](const Endpoint& source, const char* destination) {
-    const Socket client = net.client.run([&] { return Socket::udp_bound(source); });
+  const auto round_trip = [&](const char* destination) {
+    const Socket client = net.client.run([] { return Socket::udp_bound(at("10.1.0.2:40000")); });
     const sockaddr_in to = socket_address(at(destination));
-    const sockaddr_in back = socket_address(source);
+    const sockaddr_in back = socket_address(at("10.1.0.2:40000"));
     REQUIRE(::connect(client.fd(), reinterpret_cast<const sockaddr*>(&to), sizeof to) == 0);
     REQUIRE(::send(client.fd(), "?", 1, 0) == 1);
     REQUIRE(server.receive() == "?");
     ::sendto(server.fd(), "!", 1, 0, reinterpret_cast<const sockaddr*>(&back), sizeof back);
     return client.receive();
   };
-  // Deleted map entries stay in their hash bucket until the kernel collects them. While its worker
-  // thread is delayed, the kernel rejects the 33rd entry with one key, so the port changes earlier.
-  constexpr int kRoundsPerPort = 10;
   for (int round = 0; round < 200; ++round) {
     CAPTURE(round);
-    const Endpoint source = at("10.1.0.2:" + std::to_string(40000 + round / kRoundsPerPort));
-    REQUIRE(round_trip(source, "11.9.0.1:53") == "!");
-    REQUIRE(round_trip(source, "10.1.0.1:5353") == "!");
+    REQUIRE(round_trip("11.9.0.1:53") == "!");
+    REQUIRE(round_trip("10.1.0.1:5353") == "!");
+    // Each round leaves a deleted entry in one hash bucket. The kernel rejects new entries unless
+    // its worker thread can rehash the map at least every 16 rounds.
+    std::this_thread::sleep_for(std::chrono::milliseconds{15});
   }
 }
 
