@@ -114,14 +114,15 @@ struct Topology {
 /// Polls until `done` is true. The default limit is shorter than the default reconcile_interval, so
 /// that a periodic reconciliation cannot satisfy a test of an immediate reaction.
 template <class Done>
-bool eventually(Done done, std::chrono::seconds limit = std::chrono::seconds{20}) {
+bool eventually(Done done, std::chrono::seconds limit = std::chrono::seconds{20},
+                std::chrono::milliseconds max_pause = std::chrono::milliseconds{50}) {
   const auto began = std::chrono::steady_clock::now();
   while (!done()) {
     const auto waited = std::chrono::steady_clock::now() - began;
     if (waited > limit) return false;
     // Many conditions start a process, so a long wait checks less often.
-    std::this_thread::sleep_for(std::clamp<std::chrono::nanoseconds>(
-        waited / 8, std::chrono::milliseconds{5}, std::chrono::milliseconds{50}));
+    std::this_thread::sleep_for(
+        std::clamp<std::chrono::nanoseconds>(waited / 8, std::chrono::milliseconds{5}, max_pause));
   }
   return true;
 }

@@ -212,10 +212,11 @@ TEST_CASE("clients with affinity stay where they are while another backend start
   CHECK(answers(net.client, "11.0.0.1:80", 3) == std::set<std::string>{"10.2.0.1:8080"});
   for (int i = 2; i <= 4; ++i) node.add(with_policy(i, policy));
   CHECK(node.wait_for_metric_at_least("muster_lb_starting_backends", 3));
-  CHECK(eventually([&] {
+  const auto slow_start_has_ended = [&] {
     CHECK(answers(net.client, "11.0.0.1:80", 3) == std::set<std::string>{"10.2.0.1:8080"});
     return node.metric("muster_lb_starting_backends") == 0;
-  }));
+  };
+  CHECK(eventually(slow_start_has_ended, std::chrono::seconds{20}, std::chrono::milliseconds{5}));
   CHECK(answers(net.client, "11.0.0.1:80", 3) == std::set<std::string>{"10.2.0.1:8080"});
 }
 
