@@ -133,7 +133,7 @@ function(_muster_reduce_startup_time)
     return()
   endif()
   set(libraries)
-  # The last two are for Debian 13, whose libcrypto.a depends on them.
+  # Debian 13's libcrypto.a depends on zlib and zstd.
   foreach(name ssl.a crypto.a sodium.a boost_json.a boost_url.a boost_container.a cares.a z.so.1 zstd.so.1)
     unset(library)
     find_library(library lib${name} NO_CACHE)

@@ -104,9 +104,12 @@ class Cluster:
         return [self.dev_path, "exec", "--name", self.name, str(node), "--", *map(str, command)]
 
     def run(self, node: int, *command: object, **options: Any) -> subprocess.CompletedProcess[str]:
-        """Runs a command on a node like `muster-dev exec`, whose own process would cost more than most commands."""
+        """Runs a command on a node. Raises OSError if the cluster has stopped or the program cannot start.
+
+        This thread enters the node itself, because starting `muster-dev exec` costs more than most commands.
+        """
         with dev_control.call(self.name, command="exec", node=node, container=False) as (body, descriptors):
-            environment = {**(options.pop("env", None) or os.environ), "PATH": body["path"]}
+            environment = {**options.pop("env", os.environ), "PATH": body["path"]}
             for name in PROXY_VARIABLES:
                 environment.pop(name, None)
             with restoring_namespaces(*NODE_NAMESPACES):
