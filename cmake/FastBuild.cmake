@@ -134,15 +134,15 @@ function(_muster_reduce_startup_time)
   endif()
   set(libraries)
   # Debian 13's libcrypto.a depends on zlib and zstd.
-  foreach(name ssl.a crypto.a sodium.a boost_json.a boost_url.a boost_container.a cares.a z.so.1 zstd.so.1)
+  foreach(name ssl.a crypto.a boost_json.a boost_url.a boost_container.a cares.a z.so.1 zstd.so.1)
     unset(library)
     find_library(library lib${name} NO_CACHE)
     if(library)
       list(APPEND libraries ${library})
     endif()
   endforeach()
-  # The archives come first, so their shared libraries are not needed.
-  target_link_options(muster PRIVATE LINKER:--as-needed ${libraries})
+  # The archives come first, so their shared libraries are not needed. muster keeps its shared libraries, so that the test
+  # package has the dependencies of the released one.
   target_link_options(muster-dev PRIVATE LINKER:--as-needed ${libraries})
 endfunction()
 
