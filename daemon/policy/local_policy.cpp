@@ -36,7 +36,10 @@ std::optional<network::ContainerFile> container_at(const LocalPolicy& local,
                                                    const IpAddress& address) {
   if (const auto* file = local.find_container(address)) return *file;
   if (local.closed_without_file.contains(address)) {
-    return {{{}, {}, {}, address, {}, {}, {}, network::kClosedGroup}};
+    network::ContainerFile lost{{}, {}, {}, network::embedded_v4(address), {}, {}, {}};
+    if (address.is_v6()) lost.address6 = address;
+    lost.group = network::kClosedGroup;
+    return lost;
   }
   const network::NodeFile& node = local.settings.node;
   if (!node.policy_default_deny || !network::is_in_own_subnet(node, address) ||

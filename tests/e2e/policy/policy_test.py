@@ -474,13 +474,16 @@ def test_container_on_dockers_bridge_keeps_its_rules_while_its_link_exists():
         wait_until(lambda: address not in node.sh("nft list map ip muster_policy containers"), "the rules end with the link")
 
 
-def test_container_stays_closed_if_its_file_is_lost(overlay, tenants):
-    db, _, other = tenants
+@pytest.mark.parametrize("family", [0, 1], ids=["ipv4", "ipv6"])
+def test_container_stays_closed_if_its_file_is_lost(overlay, tenants, family):
+    db, web, other = tenants
+    address = db.addresses()[family]
     (db.node.node_file_path.parent / "containers" / db.link).unlink()
-    wait_until(lambda: f"{db.address} : goto deny" in db.node.ruleset(), "the daemon notices the missing file")
-    assert connect_tcp(other, db.address, 80) == REFUSED
+    wait_until(lambda: f"{address} : goto deny" in db.node.ruleset(), "the daemon notices the missing file")
+    assert [connect_tcp(caller, address, number) for caller, number in ((other, 80), (web, 80), (web, 90 + family))] == [REFUSED] * 3
+    wait_until(lambda: denials(db.node, to="db", port=90 + family), "the denial is listed", interval=0.25)
     wait_until(lambda: mentions(db.node.muster("policy").stdout, "/db is closed", db.link), "the container is reported", interval=0.25)
-    done = other.node.run(MUSTER, "trace", "--from", other.address, f"{db.address}:80")
+    done = other.node.run(MUSTER, "trace", "--from", other.addresses()[family], f"[{address}]:80" if family else f"{address}:80")
     assert done.returncode == 3 and mentions(done.stdout, "closed", db.link), done
     wait_until(lambda: line_mentions(other.node.muster("apps").stdout, "/db", "failed", "closed"), "another node reports the app",
                detail=lambda: other.node.muster("apps").stdout, interval=1)

@@ -104,6 +104,38 @@ TEST_CASE("a container with two groups calls VIPs as its first one, and is repor
   CHECK(problems.front().find("(b, front)") != std::string::npos);
 }
 
+TEST_CASE("a container without a file is closed at both of its addresses") {
+  const IpAddress address4 = testing::ip("9.0.1.2");
+  const IpAddress address6 = testing::ip("fd01:b::1:0:900:102");
+  network::PolicyEnforcer::Settings settings;
+  settings.node.policy_mode = network::PolicyMode::enforce;
+  settings.node.networks.push_back({.name = "dcos",
+                                    .cluster = *Prefix::parse("9.0.0.0/8"),
+                                    .cluster6 = Prefix::parse("fd01:b::/64"),
+                                    .subnets = {*Prefix::parse("9.0.1.0/24")},
+                                    .subnet6 = Prefix::parse("fd01:b:0:0:1::/80"),
+                                    .name_server = {}});
+  LocalPolicy local{settings, ContainerIndex{settings.node, settings.own}};
+  local.closed_without_file = {address4, address6};
+  Task task = member("db", address4, "db");
+  task.addresses.push_back(address6);
+  network::MembershipChanges changes;
+  local.index.apply(testing::added(task), {}, changes);
+
+  for (const auto& [caller, server] : {std::pair{testing::ip("9.0.2.2"), address4},
+                                       std::pair{testing::ip("fd01:b::2:0:900:202"), address6}}) {
+    const Endpoint to{server, *Port::from(80)};
+    const auto row = local.describe({caller, to, Protocol::tcp});
+    REQUIRE(row.has_value());
+    CHECK(row->enforced);
+    const auto verdicts =
+        local.verdicts({.addresses = {caller}, .agent_addresses = {}, .destinations = {to}});
+    REQUIRE(verdicts.size() == 1);
+    CHECK(verdicts.front().verdict == "denied");
+    CHECK(verdicts.front().reason.find("mu09000102") != std::string::npos);
+  }
+}
+
 TEST_CASE("a suggestion allows everything that the present label does") {
   api::Policy policy;
   policy.apps.push_back({"db", "db", "blue:80/udp,tcp, [fd00::/8]:53/tcp,udp audit", false, 1});
