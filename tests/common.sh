@@ -14,6 +14,9 @@ test_slots() { echo $((4 * $(tools/jobs))); }
 # End-to-end tests wait even more.
 e2e_slots() { echo $((7 * $(tools/jobs))); }
 
+# A test in a virtual machine claims four of these slots, so two cores run three machines.
+vm_slots() { echo $((6 * $(tools/jobs))); }
+
 # run_tests STAGE PRESET [CTEST-ARGUMENT...]. A proxy cannot reach into the tests' network namespaces.
 run_tests() {
   env -u http_proxy -u https_proxy -u all_proxy -u HTTP_PROXY -u HTTPS_PROXY -u ALL_PROXY \
