@@ -46,6 +46,8 @@ std::optional<network::ContainerFile> container_at(const LocalPolicy& local,
       network::is_plugin_address(node, address) || local.settings.own.contains(address)) {
     return std::nullopt;
   }
+  // Docker's IPv6 addresses do not contain the IPv4 address, so `address` may be IPv6 here. The
+  // group must stay empty, because policy_of() would derive an interface name from that address.
   return {{{}, std::string{network::kDockerContainer}, {}, address, {}, {}, {}}};
 }
 
