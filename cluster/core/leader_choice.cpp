@@ -138,10 +138,7 @@ LeaderChoice::Change LeaderChoice::choose_publisher(const Survey& live, TimePoin
     const bool is_successor = peer->history == History::agreed && peer->agreed_leader == leader_.id;
     const bool is_plausible = live.seeds.empty() && !is_contradicted(*peer);
     if (is_successor && !is_contradicted(*peer)) return follow(*peer);
-    // The peer may belong to another cluster, whose publisher this node has not met yet.
-    const bool is_too_early = own_leader().is_known() && own_leader().id != id &&
-                              now - published_at_ < LeaderCheck::kPatience;
-    if (is_new && !is_too_early && (is_plausible || live.seeds.contains(id))) return follow(*peer);
+    if (is_new && (is_plausible || live.seeds.contains(id))) return follow(*peer);
   }
   return Change::none;
 }

@@ -211,27 +211,24 @@ TEST_CASE("a node that starts during an outage names the leader of an outdated m
   CHECK(node.choice.leader() == kProduction);
 }
 
-TEST_CASE("a starting node ignores another cluster whose follower it meets before the publisher") {
-  Follower node{{.has_masters = true, .seeds = {{ip("10.9.0.2"), port(61420)}}}, kProduction};
-  node.members = {follower("10.9.0.2", kStaging)};
-  node.run(1s);
-  node.members.push_back(publisher("10.9.0.1", kStaging));
-  for (int step = 0; step < 100; ++step) {
-    node.run(100ms);
-    REQUIRE(node.choice.leader() != kStaging);
+// A delay would let the node win an election without its peers' replica.
+TEST_CASE("a starting node copies its peers immediately while no node publishes") {
+  for (const MesosLeader& masters : {kProduction, kSuccessor, MesosLeader{}}) {
+    Follower node{{.has_masters = true, .seeds = {{ip("10.0.0.2"), port(61420)}}}, masters};
+    node.members = {follower("10.0.0.2", kProduction)};
+    node.run(200ms);
+    CHECK(node.choice.leader() == kProduction);
   }
 }
 
-TEST_CASE("a starting node copies its peers while no node publishes") {
-  const auto leader_after = [](const MesosLeader& masters, Duration time) {
-    Follower node{{.has_masters = true, .seeds = {{ip("10.0.0.2"), port(61420)}}}, masters};
-    node.members = {follower("10.0.0.2", kProduction)};
-    node.run(time);
-    return node.choice.leader();
-  };
-  CHECK(leader_after(kProduction, 200ms) == kProduction);
-  CHECK(leader_after({}, 200ms) == kProduction);
-  CHECK(leader_after(kSuccessor, LeaderCheck::kPatience + 100ms) == kProduction);
+TEST_CASE("a starting node that has met another cluster's follower first returns to its own") {
+  Follower node{{.has_masters = true, .seeds = {{ip("10.9.0.2"), port(61420)}}}, kProduction};
+  node.members = {follower("10.9.0.2", kStaging)};
+  node.run(200ms);
+  node.members.push_back(publisher("10.9.0.1", kStaging));
+  node.members.push_back(publisher("10.0.0.1", kProduction));
+  node.run(7s);  // the longest delay between two queries is 6 s with four nodes
+  CHECK(node.choice.leader() == kProduction);
 }
 
 TEST_CASE("a node expects its publisher's leader, or any publisher's if it has none") {
