@@ -209,7 +209,7 @@ def test_connections_to_a_disconnected_host_are_reset_when_the_replacement_runs(
         wait_until(lambda: all(task["host_down"] for node in others for task in cluster.get(node, "/v1/tasks?app=queue"))
                    and any(cluster.metric(node, "muster_mesos_subscribed") for node in others),
                    "the other nodes notice that the host is down")
-        # A daemon lists the MUSTER_SINGLE tasks once a second. Mesos needs much longer to give up on an agent.
+        # A daemon refreshes its list of MUSTER_SINGLE tasks every second. Real Mesos takes much longer to mark an agent unreachable.
         time.sleep(2)
         stack.enter_context(agent_unreachable(cluster, old, via=others[0]))
         wait_until(lambda: all([task["id"] != old["id"] for task in cluster.get(node, "/v1/tasks?app=queue")] == [True] for node in others),
