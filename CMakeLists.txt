@@ -9,7 +9,7 @@ if(MUSTER_PREFER_CLANG AND NOT DEFINED ENV{CXX})
   endif()
 endif()
 
-project(muster VERSION 0.6.0 LANGUAGES CXX)
+project(muster VERSION 0.7.0 LANGUAGES CXX)
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 set(MUSTER_REVISION "" CACHE STRING "The source commit, for builds outside a Git checkout")
