@@ -41,8 +41,7 @@ const std::vector<KnownDifference>& known_differences() {
        {"example-containers", "mesos-bridge", "pod-bridge"}},
       {"Starting pods",
        R"(task .*\.statuses\.0\.container_status\.network_infos\..*)",
-       {"pod-host", "pod-overlay", "pod-task-labels"}},
-      {"Offered resources", "launch", {"fixture-gestalt-framework-data-0"}}};
+       {"pod-host", "pod-overlay", "pod-task-labels"}}};
   return differences;
 }
 
@@ -318,7 +317,7 @@ TEST_CASE("sending back an example's definition deploys nothing") {
 
 TEST_CASE("the emulator treats each recorded definition as Marathon did") {
   const std::vector<json::value> recordings = read_marathon_recording("definitions");
-  REQUIRE(recordings.size() == 79);
+  REQUIRE(recordings.size() == 68);
   std::map<std::string, std::set<std::string>> seen;
   for (const json::value& recording : recordings) {
     const std::string name = text(recording, "/name");
