@@ -11,10 +11,17 @@ endif()
 
 project(muster VERSION 0.7.0 LANGUAGES CXX)
 
+if(PROJECT_IS_TOP_LEVEL)
+  set(CMAKE_EXPORT_COMPILE_COMMANDS ON)  # for clangd and clang-tidy
+  if(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYPES)
+    set(CMAKE_BUILD_TYPE RelWithDebInfo CACHE STRING "Debug, Release, RelWithDebInfo or MinSizeRel" FORCE)
+  endif()
+endif()
+
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 set(MUSTER_REVISION "" CACHE STRING "The source commit, for builds outside a Git checkout")
 option(MUSTER_WERROR "Treat warnings as errors" OFF)
-option(MUSTER_HARDEN "Check the stack and C functions' bounds at run time" OFF)
+option(MUSTER_STAGE_TESTS "Enable the tests of tests/stage, which need more time or software" OFF)
 option(MUSTER_FUZZ "Build libFuzzer targets (Clang only)" OFF)
 option(MUSTER_PORTABLE "Link every library into the programs, for any Linux" OFF)
 option(MUSTER_FAST_BUILD "Use precompiled headers, and compile Asio once" OFF)

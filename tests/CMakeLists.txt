@@ -4,6 +4,7 @@
 #   unit, sim, scenario, e2e, fuzz       the kind of test
 #   parsers, threads                     the stage asan also runs the test; with `threads`, so does the stage tsan
 #   large                                those two stages omit the test
+#   upgrades                             the test has cases with an earlier release; the stage upgrades also runs it
 #   timing, bpf, vm, docker, page, alerts, extended, lint, long
 #                                        tests/run leaves the test to tests/stage, like those of the area hosts
 #
@@ -26,6 +27,17 @@ target_compile_definitions(muster_test_main PUBLIC DOCTEST_CONFIG_SUPER_FAST_ASS
 find_package(ZLIB REQUIRED)
 add_library(muster_histories STATIC support/histories.cpp)
 target_link_libraries(muster_histories PUBLIC muster_test_main Boost::json PRIVATE ZLIB::ZLIB)
+
+set(mesos_archive ${CMAKE_CURRENT_SOURCE_DIR}/fixtures/mesos-live/recording.tar.xz)
+set(mesos_recording ${CMAKE_CURRENT_BINARY_DIR}/mesos-live)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${mesos_archive})
+if(${mesos_archive} IS_NEWER_THAN ${mesos_recording}.stamp)  # running tests may be reading the files
+  file(REMOVE_RECURSE ${mesos_recording})
+  file(ARCHIVE_EXTRACT INPUT ${mesos_archive} DESTINATION ${mesos_recording})
+  file(TOUCH ${mesos_recording}.stamp)
+endif()
+target_sources(muster_test_main PRIVATE support/mesos_recording.cpp)
+set_source_files_properties(support/mesos_recording.cpp PROPERTIES COMPILE_DEFINITIONS "MUSTER_MESOS_RECORDING=\"${mesos_recording}\"")
 
 add_custom_target(threaded_tests)
 add_custom_target(parser_tests)
@@ -81,6 +93,12 @@ function(muster_script_test name)
   endwhile()
   list(POP_FRONT arg_COMMAND script)
   set(command ${CMAKE_CURRENT_SOURCE_DIR}/${script} ${arg_COMMAND})
+  if(script MATCHES "^(e2e|released)/" AND EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${script})
+    file(STRINGS ${script} uses_release REGEX "require_release" LIMIT_COUNT 1)
+    if(uses_release)
+      list(APPEND arg_LABELS upgrades)
+    endif()
+  endif()
   if(arg_PYTEST)
     list(PREPEND command Python3::Interpreter -B -m pytest --exitfirst)
   elseif(script MATCHES "\\.py$")
@@ -164,4 +182,21 @@ if(NOT MUSTER_FUZZ)
   fuzz_targets_together(fuzz_unit ${fuzz_sources})
   target_sources(fuzz_replay PRIVATE ${fuzz_unit})
 endif()
+
+# Plain `ctest` has no filter, and must not start virtual machines or download software. The other tests run without a
+# proxy, which could not reach into their network namespaces.
+file(READ ${PROJECT_SOURCE_DIR}/CMakePresets.json presets)
+string(JSON stage_labels GET "${presets}" testPresets 0 filter exclude label)
+set(without_proxies http_proxy https_proxy all_proxy HTTP_PROXY HTTPS_PROXY ALL_PROXY)
+list(TRANSFORM without_proxies APPEND "=unset:")
+get_directory_property(tests TESTS)
+foreach(test IN LISTS tests)
+  get_test_property("${test}" LABELS labels)
+  list(FILTER labels INCLUDE REGEX "${stage_labels}")
+  if(NOT labels)
+    set_tests_properties("${test}" PROPERTIES ENVIRONMENT_MODIFICATION "${without_proxies}")
+  elseif(NOT MUSTER_STAGE_TESTS)
+    set_tests_properties("${test}" PROPERTIES DISABLED TRUE)
+  endif()
+endforeach()
 set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${CMAKE_CURRENT_SOURCE_DIR}/timing.cmake)

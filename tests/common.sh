@@ -6,7 +6,7 @@
 step() { printf '\n[%4ds] %s\n' "$SECONDS" "$*"; }
 
 # Tests with one of these labels need more time or more software than tests/run has. tests/stage runs them.
-STAGE_LABELS='^(timing|bpf|vm|hosts|docker|page|alerts|extended|lint|long)$'
+STAGE_LABELS=$(sed -n 's/.*"label": "\([^"]*\)".*/\1/p' CMakePresets.json)
 
 # Most tests wait more than they compute, so four run on each core. CPU-bound tests claim several of these slots.
 test_slots() { echo $((4 * $(tools/jobs))); }

@@ -12,6 +12,7 @@ muster_pytest("tooling: the benchmark runner and its report" package/bench_test.
 muster_pytest("tooling: the verdicts of benchmarks" package/bench_verdict_test.py LABELS unit)
 muster_pytest("tooling: lint finds the co_await expressions that GCC 12 miscompiles" package/await_lint_test.py LABELS lint)
 muster_pytest("tooling: CI reports its background work" package/stage_test.py LABELS unit)
+muster_pytest("tooling: cmake and ctest work without a preset" package/plain_cmake_test.py LABELS unit extended)
 add_executable(skip_samples support/skip_samples.cpp)
 target_link_libraries(skip_samples PRIVATE muster_test_main)
 
@@ -27,8 +28,7 @@ endforeach()
 
 # These need the release build and many Debian packages: tests/stage release.
 muster_script_test("package: systemd accepts the units" LABELS long TIMEOUT 60 COMMAND package/files_test.py ${muster_and_source} units)
-muster_script_test("security: hardening" LABELS long TIMEOUT 60
-  COMMAND package/security_test.py ${muster_and_source} hardening $<$<BOOL:${MUSTER_HARDEN}>:all>)
+muster_pytest("security: hardening" package/hardening_test.py LABELS long)
 foreach(case bullseye bookworm trixie rpm exchange upgrade)
   muster_script_test("portable packages: ${case}" LABELS long TIMEOUT 1800 COMMAND package/built ${PROJECT_BINARY_DIR} portable ${case})
 endforeach()

@@ -9,6 +9,7 @@
 #include <stdexcept>
 #include <sys/mount.h>
 #include <system_error>
+#include <tuple>
 
 namespace muster::dev {
 
@@ -76,7 +77,7 @@ void furnish(unsigned number, unsigned nodes, const std::string& root) {
   std::error_code ignored;
   if (fs::exists("/sys/fs/bpf", ignored)) ::mount("bpf", "/sys/fs/bpf", "bpf", 0, nullptr);
   const std::string name = "node" + std::to_string(number);
-  ::sethostname(name.c_str(), name.size());
+  std::ignore = ::sethostname(name.c_str(), name.size());
   set_sysctl("ipv4/ip_forward", "1");
   set_sysctl("ipv6/conf/all/forwarding", "1");
 }

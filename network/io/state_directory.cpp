@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <tuple>
 #include <unistd.h>
 
 #include "base/text.hpp"
@@ -101,7 +102,8 @@ Result<StateDirectory> StateDirectory::open(const std::string& path) {
   if (::mkdirat(fd, subdirectory.c_str(), 0750) == 0) {
     struct stat info {};
     if (::fstat(fd, &info) == 0) {
-      (void)::fchownat(fd, subdirectory.c_str(), info.st_uid, info.st_gid, AT_SYMLINK_NOFOLLOW);
+      std::ignore =
+          ::fchownat(fd, subdirectory.c_str(), info.st_uid, info.st_gid, AT_SYMLINK_NOFOLLOW);
     }
   }
   directory.containers_ = UniqueFd{::openat(fd, subdirectory.c_str(), kFlags)};

@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """What docs/reference/threat-model.md promises of files and programs: security_test.py MUSTER SOURCE CASE
 
-CASE: model (the tests it names are there), secrets (none is printed), sbom (it lists what is linked),
-hardening (of a release binary; with "all" behind it, of one that was built with MUSTER_HARDEN).
+CASE: model (the tests it names are there), secrets (none is printed), sbom (it lists what is linked).
 """
 
 import contextlib
@@ -143,17 +142,6 @@ def sbom():
     check("sbom: the same again", run(str(SOURCE / "deploy/sbom"), MUSTER).stdout == done.stdout)
 
 
-def hardening():
-    require_programs("hardening-check")
-    said = run("hardening-check", MUSTER).stdout
-    # The rest costs time where it is compiled in: with -DMUSTER_HARDEN=ON.
-    wanted = ["Position Independent Executable", "Read-only relocations", "Immediate binding"]
-    if sys.argv[4:] == ["all"]:
-        wanted += ["Stack protected", "Fortify Source functions"]
-    for what in wanted:
-        check(f"hardening: {what}", re.search(rf"{what}: yes", said), said)
-
-
-CASES = {"model": model, "secrets": secrets, "sbom": sbom, "hardening": hardening}
+CASES = {"model": model, "secrets": secrets, "sbom": sbom}
 CASES[CASE]()
 finish()

@@ -11,7 +11,7 @@ from testkit import SOURCE, run, wait_until
 from testkit.programs import background
 
 STUBS = ("bin/cmake", "bin/chromium", "deploy/install-deps", "tests/docker/unpack-docker", "tests/lint", "tests/operations/run",
-         "tests/without-installation", "tools/build", "tools/jobs", "tools/run-ctest")
+         "tests/released/build", "tests/without-installation", "tools/build", "tools/jobs", "tools/run-ctest")
 
 
 def write_stub(path, script):
@@ -26,7 +26,7 @@ def project(directory, monkeypatch):
         write_stub(directory / name, "echo 1")
     (directory / "tests/testkit").mkdir()
     (directory / "tests/testkit/images.py").touch()
-    for name in ("tests/stage", "tests/common.sh"):
+    for name in ("tests/stage", "tests/common.sh", "CMakePresets.json"):
         shutil.copy(SOURCE / name, directory / name)
     monkeypatch.setenv("PATH", f"{directory}/bin:{os.environ['PATH']}")
     return directory

@@ -1,10 +1,9 @@
-#include <cstdlib>
 #include <filesystem>
 
 #include <doctest/doctest.h>
 
 #include "tests/support/histories.hpp"
-#include "tests/support/skip.hpp"
+#include "tests/support/mesos_recording.hpp"
 #include "tests/support/source_dir.hpp"
 #include "tests/unit/dev/life.hpp"
 #include "tests/unit/dev/shape.hpp"
@@ -150,13 +149,8 @@ TEST_CASE("the emulated master and agents say what real ones said, key by key") 
 }
 
 TEST_CASE("the emulated master says what the whole recording says, key by key") {
-  const char* folder = std::getenv("MUSTER_FIXTURES");
-  if (folder == nullptr || !fs::exists(fs::path{folder} / "mesos-live")) {
-    muster::testing::skip("MUSTER_FIXTURES is not set to a directory that contains mesos-live/");
-    return;
-  }
   Shapes real = excerpt();
-  add_recording(real, fs::path{folder} / "mesos-live");
+  add_recording(real, mesos_recording_dir());
   check(real, emulated());
 }
 

@@ -13,10 +13,11 @@
 #include "mesos/core/master_state.hpp"
 #include "mesos/core/recordio.hpp"
 #include "observer_fixture.hpp"
+#include "tests/support/mesos_recording.hpp"
 #include "tests/support/skip.hpp"
 #include "tests/support/source_dir.hpp"
 
-// What real masters said, where MUSTER_FIXTURES names a folder of recordings.
+// Responses of real masters: our own recording, and those of other projects in MUSTER_FIXTURES.
 
 using namespace muster;
 using namespace muster::mesos;
@@ -32,12 +33,17 @@ const char* folder() {
 /// Skips the running test case and returns true if the external recordings are not available.
 bool skip_without_recordings() {
   if (folder() != nullptr && fs::is_directory(folder())) return false;
-  muster::testing::skip("MUSTER_FIXTURES is not set to a directory of Mesos recordings");
+  muster::testing::skip(
+      "MUSTER_FIXTURES is not set to a directory of other projects' Mesos recordings");
   return true;
 }
 
 fs::path recordings() {
   return folder();
+}
+
+fs::path own_recording() {
+  return muster::testing::mesos_recording_dir();
 }
 
 std::string read(const fs::path& path) {
@@ -192,32 +198,37 @@ TEST_CASE("the recorded master states in the repository parse without problems")
 }
 
 TEST_CASE("every recorded state of a master or an agent parses") {
+  std::size_t parsed = 0;
+  for (const fs::path& path : files(own_recording())) {
+    if (!path.string().ends_with("GET_state.body")) continue;
+    CAPTURE(path.string());
+    CHECK(parse_state(read(path)).has_value());
+    ++parsed;
+  }
+  CHECK(parsed > 25);
+}
+
+TEST_CASE("every state that other projects recorded parses") {
   if (skip_without_recordings()) return;
   std::size_t parsed = 0;
-  for (const char* part : {"state", "agent-state", "mesos-live"}) {
+  for (const char* part : {"state", "agent-state"}) {
     for (const fs::path& path : files(recordings() / part)) {
-      const std::string name = path.filename();
-      const bool is_state = std::string_view{part} != "mesos-live"
-                                ? name != "axfr.json"
-                                : name.ends_with("GET_state.body") || name.find("GET_state_0") == 0;
-      const std::string body = is_state ? read(path) : std::string{};
-      if (!body.starts_with("{")) continue;  // the 401s and 404s
+      const std::string body = read(path);
+      if (path.filename() == "axfr.json" || !body.starts_with("{")) continue;
       CAPTURE(path.string());
       CHECK(parse_state(body).has_value());
       ++parsed;
     }
   }
-  CHECK(parsed > 40);
+  CHECK(parsed > 11);
 }
 
 TEST_CASE("every recorded GET_STATE parses") {
-  if (skip_without_recordings()) return;
   std::size_t parsed = 0;
-  for (const fs::path& path : files(recordings() / "mesos-live")) {
+  for (const fs::path& path : files(own_recording())) {
     const std::string name = path.filename();
     if (name.find("API_GET_STATE") == std::string::npos || !name.ends_with(".body")) continue;
     const std::string body = read(path);
-    if (!body.starts_with("{")) continue;  // protobuf, and 401s
     CAPTURE(path.string());
     CHECK(parse_get_state(body).has_value());
     ++parsed;
@@ -225,7 +236,7 @@ TEST_CASE("every recorded GET_STATE parses") {
   CHECK(parsed > 20);
 }
 
-TEST_CASE("every recorded stream parses, event by event") {
+TEST_CASE("every stream that other projects recorded parses, event by event") {
   if (skip_without_recordings()) return;
   for (const char* name :
        {"hello-overlay", "hello-world", "operator-api", "pod-tasks", "recovered-agents"}) {
@@ -236,8 +247,11 @@ TEST_CASE("every recorded stream parses, event by event") {
     CHECK(replay.problems.empty());
     CHECK(replay.state.waiting() == 0);
   }
+}
+
+TEST_CASE("every recorded stream parses, event by event") {
   std::size_t streams = 0;
-  for (const fs::path& path : files(recordings() / "mesos-live")) {
+  for (const fs::path& path : files(own_recording())) {
     if (path.extension() != ".events" || path.string().find("json") == std::string::npos) continue;
     CAPTURE(path.string());
     const auto replay = replay_lines(events(path));
@@ -249,9 +263,8 @@ TEST_CASE("every recorded stream parses, event by event") {
 }
 
 TEST_CASE("the same moment tells the same tasks by /state, GET_STATE and the stream") {
-  if (skip_without_recordings()) return;
   std::size_t compared = 0;
-  for (const fs::path& path : files(recordings() / "mesos-live")) {
+  for (const fs::path& path : files(own_recording())) {
     if (path.filename() != "master_GET_state.body") continue;
     fs::path v1 = path.parent_path() / "master_API_GET_STATE.json.body";
     if (!fs::exists(v1)) v1 = path.parent_path() / "master_API_GET_STATE.body";
@@ -389,8 +402,7 @@ TEST_CASE("old masters and agents declare VIPs, good and bad ones") {
 }
 
 TEST_CASE("container networks have both families, prefix lengths stripped") {
-  if (skip_without_recordings()) return;
-  const Snapshot seen = state(recordings() / "mesos-live" / "cni" / "master_GET_state.body");
+  const Snapshot seen = state(own_recording() / "cni" / "master_GET_state.body");
   CHECK(seen.problems.empty());
   CHECK(shown(seen.observation.tasks) ==
         Lines{"c1: 9.0.1.6:8081 [fd01::1:6]:8081 in 8081 > tcp/cpod.marathon:80",
@@ -402,8 +414,7 @@ TEST_CASE("container networks have both families, prefix lengths stripped") {
 }
 
 TEST_CASE("the raw bytes of recorded streams come through the socket as the events they are") {
-  if (skip_without_recordings()) return;
-  for (const fs::path& path : files(recordings() / "mesos-live")) {
+  for (const fs::path& path : files(own_recording())) {
     if (path.extension() != ".http" || path.string().find("json") == std::string::npos) continue;
     CAPTURE(path.string());
     fs::path told = path;
