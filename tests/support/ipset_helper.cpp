@@ -80,7 +80,7 @@ class Activation {
     if (listener_ == 3) ::fcntl(3, F_SETFD, 0);
     if (listener_ != 3) ::dup2(listener_, 3);
     ::execl("/bin/sh", "sh", "-c",
-            "LISTEN_PID=$$ LISTEN_FDS=1 exec ${MUSTER_IPSET:-" MUSTER_IPSET "}", nullptr);
+            "LISTEN_PID=$$ LISTEN_FDS=1 exec \"${MUSTER_IPSET:-" MUSTER_IPSET "}\"", nullptr);
     ::_exit(127);
   }
 

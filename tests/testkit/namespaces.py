@@ -3,9 +3,10 @@
 import contextlib
 import ctypes
 import os
+import pathlib
 from collections.abc import Iterator
 
-from .programs import run
+from .programs import BUILD, SOURCE, run
 
 CLONE_FS = 0x00000200
 FLAGS = {"mnt": 0x00020000, "uts": 0x04000000, "net": 0x40000000, "pid_for_children": 0x20000000}
@@ -22,6 +23,16 @@ def libc_call(name: str, *arguments: object) -> None:
 def ip(*commands: str) -> None:
     """Runs `ip` commands, such as "address add 10.0.0.1/24 dev lo", in one batch."""
     run("ip", "-batch", "-", input="\n".join(commands), check=True)
+
+
+def mount_empty(directory: str, *also_kept: pathlib.Path) -> None:
+    """Hides a directory behind a tmpfs, in a private mount namespace. The sources and the build stay visible if they are inside."""
+    kept = {path: os.open(path, os.O_PATH) for path in sorted({SOURCE, BUILD, *also_kept}) if path.is_relative_to(directory) and path.exists()}
+    run("mount", "-t", "tmpfs", "tmpfs", directory, check=True)
+    for path, descriptor in kept.items():
+        path.mkdir(parents=True, exist_ok=True)
+        run("mount", "--no-canonicalize", "--bind", f"/proc/self/fd/{descriptor}", path, pass_fds=[descriptor], check=True)
+        os.close(descriptor)
 
 
 @contextlib.contextmanager

@@ -179,8 +179,8 @@ def test_node_with_the_wrong_key_is_rejected_and_both_sides_log_it(cluster):
     dropped, log_start = cluster.metric(witness, series), len(cluster.log(witness))
     assert dropped is not None
     cluster.dev("kill-agent", stranger)
-    cluster.shell(stranger, f"umask 077; sed s,/run/muster-dev/gossip.key,/run/other.key, {NODE_CONFIG} >/run/other.toml; {MUSTER} keys new >/run/other.key")
-    start = f"until {MUSTER} agent --config /run/other.toml; do sleep 0.2; done"  # the killed daemon may still have the ports
+    cluster.shell(stranger, f"umask 077; sed s,/run/muster-dev/gossip.key,/run/other.key, {NODE_CONFIG} >/run/other.toml; '{MUSTER}' keys new >/run/other.key")
+    start = f"until '{MUSTER}' agent --config /run/other.toml; do sleep 0.2; done"  # the killed daemon may still have the ports
     log_path = cluster.directory / "stranger.log"
     with log_path.open("w") as log, watch_log("log of the daemon with the wrong key", log_path):
         with cluster.background(stranger, "sh", "-c", start, stdout=log, stderr=log):

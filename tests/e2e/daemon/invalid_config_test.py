@@ -74,11 +74,11 @@ def test_invalid_file_is_reported_without_a_reload(daemon, directory):
 
 def test_status_reports_the_invalid_file_that_hides_the_api_address(namespaces, directory):
     (directory / "muster.toml").write_text(config(directory, 'metrics.listen = "127.0.0.1:7000"', "nonsense = 1"))
-    run("mount", "-t", "tmpfs", "tmpfs", "/mnt", check=True)
+    run("mount", "-t", "tmpfs", "tmpfs", "/run", check=True)
     for name in ("upper/muster", "work"):
-        pathlib.Path("/mnt", name).mkdir(parents=True)
-    shutil.copy(directory / "muster.toml", "/mnt/upper/muster")
-    run("mount", "-t", "overlay", "-o", "lowerdir=/etc,upperdir=/mnt/upper,workdir=/mnt/work", "overlay", "/etc", check=True)
+        pathlib.Path("/run", name).mkdir(parents=True)
+    shutil.copy(directory / "muster.toml", "/run/upper/muster")
+    run("mount", "-t", "overlay", "-o", "lowerdir=/etc,upperdir=/run/upper,workdir=/run/work", "overlay", "/etc", check=True)
     status, output = muster("status")
     assert status == 1 and mentions(output, "nonsense"), output
 

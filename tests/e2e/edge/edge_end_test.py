@@ -8,6 +8,7 @@ import pytest
 
 from testkit import MUSTER, line_mentions, mesos, run, wait_until
 from testkit.daemon import Daemon
+from testkit.namespaces import mount_empty
 from testkit.programs import background
 from testkit.web import request
 
@@ -24,7 +25,7 @@ EDGE_CONFIG = BASE_CONFIG + 'edge.groups = ["*"]\n'
 @pytest.fixture
 def daemon(namespaces, directory):
     """A daemon that is not started yet. It uses the default directories, on a private /var/lib."""
-    run("mount", "-t", "tmpfs", "none", "/var/lib", check=True)
+    mount_empty("/var/lib")
     labels = mesos.labels({"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "www.example.org"})
     state = mesos.state([mesos.agent("10.0.0.11")], [mesos.task("web.1", [mesos.port(31000)], "10.0.0.11", labels=labels)])
     with mesos.StubMaster(state), Daemon(directory) as daemon:

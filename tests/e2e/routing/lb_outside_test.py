@@ -31,7 +31,7 @@ def daemon_program(directory):
     if not mounts:
         skip("the cgroup2 hierarchy is not mounted")
     cgroup, wrapper = pathlib.Path(mounts[0], f"muster-test.{os.getpid()}"), directory / "muster"
-    wrapper.write_text(f'#!/bin/sh -e\nmount -t bpf bpf /sys/fs/bpf\nmount -t cgroup2 none /sys/fs/cgroup\nexec {MUSTER} "$@"\n')
+    wrapper.write_text(f'#!/bin/sh -e\nmount -t bpf bpf /sys/fs/bpf\nmount -t cgroup2 none /sys/fs/cgroup\nexec "{MUSTER}" "$@"\n')
     wrapper.chmod(0o755)
     cgroup.mkdir()
     try:

@@ -20,6 +20,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2]))
 from testkit import LIMIT, skip, wait_until  # noqa: E402
+from testkit.namespaces import mount_empty  # noqa: E402
 
 MUSTER_DEV = sys.argv[1]
 FIXTURES = pathlib.Path(__file__).resolve().parents[2] / "fixtures" / "dev"
@@ -512,7 +513,8 @@ def case_wrong():
 
 def snapshot():
     def listing(folder):
-        return sorted(str(path) for path in pathlib.Path(folder).rglob("*"))
+        # Stays on the private tmpfs. The clone can be mounted inside, and other processes write there.
+        return sorted(subprocess.check_output(["find", folder, "-xdev", "-ignore_readdir_race"], text=True).splitlines())
 
     return {
         "links": subprocess.check_output(["ip", "-o", "link"], text=True).splitlines(),
@@ -574,17 +576,6 @@ def case_nothing_left():
         equal(list(mounts() - mounted), [], f"{way}: new mounts")
 
 
-def make_empty(folder, but):
-    """The project itself may lie there, as in a clone under /tmp."""
-    kept = {path: os.open(path, os.O_PATH) for path in but if path.is_relative_to(folder)}
-    subprocess.run(["mount", "-t", "tmpfs", "tmpfs", folder], check=True)
-    for path, fd in kept.items():
-        path.mkdir(parents=True)
-        subprocess.run(["mount", "--no-canonicalize", "--bind", f"/proc/self/fd/{fd}", path],
-                       pass_fds=[fd], check=True)
-        os.close(fd)
-
-
 def main():
     if os.geteuid() != 0:
         skip("root is required to create namespaces")
@@ -601,7 +592,7 @@ def main():
                               *sys.argv])
     os.makedirs("/etc/netns", exist_ok=True)  # other tests write there, so this one needs a private copy
     for folder in ("/tmp", "/run", "/etc/netns"):
-        make_empty(folder, but=[pathlib.Path(MUSTER_DEV).resolve().parent, FIXTURES])
+        mount_empty(folder, pathlib.Path(MUSTER_DEV).resolve().parent)
     globals()["case_" + sys.argv[2]]()
     print("good")
 
