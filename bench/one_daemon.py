@@ -1,7 +1,6 @@
 """Runs one daemon in a private network namespace, for benchmarks of its resource usage."""
 import ctypes
 import json
-import os
 import pathlib
 import signal
 import subprocess
@@ -11,20 +10,20 @@ from collections.abc import Sequence
 
 from testkit import wait_until
 from testkit.namespaces import ip, private_namespaces
+from testkit.releases import LAST_RELEASE, find_release
 from testkit.web import fetch
 
 HTTP = "http://127.0.0.1:61421"
 READY = "/readyz"
-LAST_RELEASE = "bd651326"
-RELEASE_BASELINE = "muster 0.5.0"  # its name in the report
+MISSING_RELEASE = f"muster {LAST_RELEASE} is not built; run tests/released/build --optimized"
+RELEASE_BASELINE = f"muster {LAST_RELEASE}"  # its name in the report
 RELEASE_TOLERANCE = 1.1  # identical programs differ by a few percent, so a target of 1 would be met by chance
 
 
-def released_program(release: str) -> pathlib.Path | None:
-    """Returns the daemon of an earlier release, if the directory MUSTER_RELEASED contains it."""
-    directory = os.environ.get("MUSTER_RELEASED")
-    program = pathlib.Path(directory, release, "muster") if directory else None
-    return program if program and program.is_file() else None
+def released_program() -> pathlib.Path | None:
+    """Returns an optimized daemon of the last release, if there is one."""
+    directory = find_release(optimized=True)
+    return directory / "muster" if directory else None
 
 
 def process_cpu_seconds(pid: int) -> float:

@@ -1,4 +1,4 @@
-# Runs the test suite and lint for every change, and all of .ci/run every night.
+# Runs the test suite, lint and the upgrade tests for every change, and all of .ci/run every night.
 # This workflow passes actionlint, but has not run on GitHub yet.
 name: Test
 
@@ -24,7 +24,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        command: ${{ fromJSON(github.event_name == 'schedule' && '[".ci/run"]' || '["tests/run", "tests/stage lint"]') }}
+        command: ${{ fromJSON(github.event_name == 'schedule' && '[".ci/run"]' || '["tests/run", "tests/stage lint", "tests/stage upgrades"]') }}
     env:
       CCACHE_DIR: /var/cache/ccache
       CCACHE_MAXSIZE: 1G
@@ -36,6 +36,7 @@ jobs:
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
         with:
+          fetch-depth: 0  # the upgrade tests build the last release
           persist-credentials: false
       - uses: actions/cache@v4
         with:

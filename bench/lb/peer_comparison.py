@@ -1,7 +1,7 @@
 """Compares connect() on muster's nodes with kube-proxy, and with a node that has only Docker's rules: bench/run lb --only lb.peer
 
 Docker's rules enable connection tracking and NAT, so that node shows the cost that most hosts already have without muster.
-If MUSTER_RELEASED contains the release LAST_RELEASE, its rules are compared with those of the current daemon.
+If the last release is built (tests/released/build --optimized), its rules are compared with those of the current daemon.
 
 All VIPs use TCP and are inside the VIP range. The first UDP VIP, and the first VIP outside the range, each add rules that every packet passes.
 """
@@ -12,7 +12,7 @@ from typing import Any
 
 import verdict
 from lb import daemon_rules, peer_rules
-from one_daemon import LAST_RELEASE, RELEASE_BASELINE, RELEASE_TOLERANCE, released_program
+from one_daemon import MISSING_RELEASE, RELEASE_BASELINE, RELEASE_TOLERANCE, released_program
 from testkit import wait_until
 from testkit.netns import Namespace
 
@@ -75,7 +75,7 @@ def create_node(bench: Any, lab: Any, node: str) -> None:
     elif node == "bpf":
         lab.run(node, "program", "bpf", many, 0, lab.cgroup)
     elif node in ("daemon", "release"):
-        program = released_program(LAST_RELEASE) if node == "release" else None
+        program = released_program() if node == "release" else None
         state = daemon_rules.master_state(VIP, backends_of(lab, node), many)
         namespace = Namespace(f"/run/netns/{lab.prefix}{node}")
         daemon_rules.install(program or bench.build_dir / "muster", namespace, f"{network}254", state, (many + 1) * BACKENDS)
@@ -115,10 +115,10 @@ def measure_turn(lab: Any, paths: list[Path], seconds: float) -> dict[Path, floa
 def run(bench: Any, lab: Any, row: Any, with_bpf: bool) -> list[Any]:
     selected = {name: one for name, one in COMPARISONS.items() if bench.only in name and (with_bpf or one.own != BPF)}
     if against_release := [name for name, one in selected.items() if one.peer.node == "release"]:
-        if released_program(LAST_RELEASE):
+        if released_program():
             bench.build("muster")
         else:
-            bench.skip(against_release, f"MUSTER_RELEASED does not contain {LAST_RELEASE}/muster")
+            bench.skip(against_release, MISSING_RELEASE)
             selected = {name: one for name, one in selected.items() if name not in against_release}
     paths = list(dict.fromkeys(path for one in selected.values() for path in (one.own, one.peer)))
     for node in dict.fromkeys(path.node for path in paths):

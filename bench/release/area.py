@@ -1,6 +1,6 @@
 """Compares this build with the last release on the same workloads: bench/run release
 
-MUSTER_RELEASED must contain the release's programs. Both sides of a workload run at the same time, and are measured in turns of
+`tests/released/build --optimized` builds the release. Both sides of a workload run at the same time, and are measured in turns of
 alternating order. The rules of the load balancer are compared in lb/peer_comparison.py.
 """
 import collections
@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import Any
 
 import verdict
-from one_daemon import LAST_RELEASE, RELEASE_BASELINE, RELEASE_TOLERANCE, released_program
+from one_daemon import MISSING_RELEASE, RELEASE_BASELINE, RELEASE_TOLERANCE, released_program
 from release import workloads
 
 Row: Any = None  # set by bench/run
@@ -76,9 +76,9 @@ def run(bench: Any) -> list[Any]:
         names = [comparison.row_id(key) for key in comparison.figures]
         if not any(bench.only in name for name in names):
             continue
-        released = released_program(LAST_RELEASE)
+        released = released_program()
         if not released:
-            bench.skip(names, f"MUSTER_RELEASED does not contain {LAST_RELEASE}/muster")
+            bench.skip(names, MISSING_RELEASE)
             continue
         bench.install_peers()
         bench.build("muster", "muster-cni", "dns_bench_load", "network_load")

@@ -284,19 +284,20 @@ def two_daemons(r):
     repairs = r.room.metric(1, "muster_lb_foreign_changes_total")
     with r.traffic() as seen:
         for what, options, why in (("same ports", "", os.strerror(errno.EADDRINUSE)), ("different ports", own, "lb.enabled")):
-            status, out = r.room.try_on(1, "sh", "-c", f"timeout 20 {muster} agent --config /run/muster-dev/muster.toml {options}")
+            status, out = r.room.try_on(1, "sh", "-c", f"timeout 20 '{muster}' agent --config /run/muster-dev/muster.toml {options}")
             r.hold(f"{what}: the second daemon exits and reports the cause", status == 1 and why in out, f"exit {status}: {out}")
         seen.steady()
     r.unharmed(seen)
     r.hold("the first daemon's rules are unchanged", repairs is not None and r.room.metric(1, "muster_lb_foreign_changes_total") == repairs)
 
 
+def version(binary):
+    text = subprocess.run([binary, "--version"], capture_output=True, text=True, check=True).stdout
+    return tuple(map(int, re.search(r"(\d+)\.(\d+)\.(\d+)", text).groups()))
+
+
 def earlier_releases(r, before=None):
     """Returns the binaries given with --previous, oldest first. With `before`, a version tuple, returns only older ones."""
-    def version(binary):
-        text = subprocess.run([binary, "--version"], capture_output=True, text=True, check=True).stdout
-        return tuple(map(int, re.search(r"(\d+)\.(\d+)\.(\d+)", text).groups()))
-
     found = sorted((binary.resolve() for binary in r.options.previous if before is None or version(binary) < before), key=version)
     if not found:
         raise Skipped("no --previous binary was given" + (f" that is older than {'.'.join(map(str, before))}" if before else ""))
@@ -313,7 +314,7 @@ def upgrade(r):
 def upgrade_from(r, old):
     with r.traffic() as seen:
         for node in (1, 3):
-            r.room.before(node, f"muster={old.resolve()}\n")
+            r.room.before(node, f"muster='{old.resolve()}'\n")
             r.room.restart(node)
             r.until(f"the earlier release is ready on node {node}", lambda: not r.room.wrong())
         changes(r, seen, 2)
@@ -353,7 +354,7 @@ def upgrade_marathon(r):
     # An old node lets an instance in before Marathon has found it well: it is the new ones that are watched.
     with r.traffic(2, 4) as seen:
         for node in (1, 3):
-            r.room.before(node, f"muster={old.resolve()}\n{WITHOUT_MARATHON}")
+            r.room.before(node, f"muster='{old.resolve()}'\n{WITHOUT_MARATHON}")
             r.room.restart(node)
             r.until(f"the earlier release is ready on node {node}", lambda: not r.room.wrong())
         for node in (2, 4):
@@ -385,7 +386,7 @@ def upgrade_one(r):
 def upgrade_one_from(r, old):
     tables = []  # with their handles, which change if a table is replaced
     with r.traffic() as seen:
-        for what, script in (("the earlier release", f"muster={old.resolve()}\n"), ("the current release", ""), ("the earlier release (rollback)", f"muster={old.resolve()}\n")):
+        for what, script in (("the earlier release", f"muster='{old.resolve()}'\n"), ("the current release", ""), ("the earlier release (rollback)", f"muster='{old.resolve()}'\n")):
             r.room.before(1, script)
             r.room.restart(1)
             r.until(f"{what} is ready", lambda: not r.room.wrong())
@@ -394,6 +395,6 @@ def upgrade_one_from(r, old):
         r.room.before(1, "")
         r.room.restart(1)
         r.until("the current release is ready", lambda: not r.room.wrong())
-    if old.parent.name in ("51fd326d", "92fc5741", "bd651326"):
+    if version(old) >= (0, 3, 0):
         r.hold("the upgrade kept the table with its counters and affinity", tables[0] == tables[1], tables)
     nothing_failed_but(r, seen, 1)

@@ -8,13 +8,13 @@ import pytest
 from testkit import wait_until
 from testkit.programs import BUILD, SOURCE
 from testkit.reachability import DockerSetup, probe, reachability_site
+from testkit.releases import LAST_RELEASE
 from testkit.skips import require_release
 
 # The engine's suite, and whether each node has the userland proxy.
 SITES = {"sample": ("native", False, True),
          **{f"{suite}-{name}": (suite, proxy, proxy) for suite in ("native", "sid") for name, proxy in (("proxy", True), ("direct", False))}}
 FORWARD_POLICIES = ("ACCEPT", "DROP")
-RELEASES = {"0.4.0": "92fc5741", "0.5.0": "bd651326"}
 HEADINGS = {"host": "Node", "outside": "Other host", "bridge": "Bridge", "second": "Bridge", "overlay": "Docker overlay",
             "mesos": "Mesos overlay", "internal": "Internal"}
 BRIDGES = ("bridge", "second")
@@ -100,13 +100,13 @@ def find_open_paths(site):
 
 
 def test_long_upgrade_keeps_the_paths_of_earlier_releases(site):
-    programs = {version: require_release(commit) for version, commit in RELEASES.items()}
+    programs = {version: require_release(version) for version in ("0.4.0", LAST_RELEASE)}
     try:
         site.run_daemons(programs["0.4.0"])
         oldest = find_open_paths(site)
         site.run_daemons(BUILD, docker_support=False)
         without_rules = find_open_paths(site)
-        site.run_daemons(programs["0.5.0"])
+        site.run_daemons(programs[LAST_RELEASE])
         previous = find_open_paths(site)
     finally:
         site.run_daemons(BUILD)

@@ -13,6 +13,7 @@ from testkit import mesos_masters, require_programs, run
 from testkit.fleet import PLAYBOOKS, REPOSITORY_PORT, Run, private_fleet
 from testkit.hosts import CONFIG_FILE
 from testkit.lan import EXTERNAL_ADDRESS, EXTERNAL_NAME, GATEWAY
+from testkit.releases import LAST_RELEASE
 from testkit.skips import require_release
 
 KEY_FILE, PASSWORD_FILE = "/etc/muster/gossip.key", "/etc/muster/mesos-password"
@@ -246,13 +247,13 @@ def test_upgrade_and_rollback(fleet):
 
 
 def test_upgrade_from_the_last_release(fleet):
-    host, program = fleet.hosts[0], require_release("92fc5741") / "muster"
-    shutil.copy(fleet.build_package("0.4.0", program), host.root / "root/old.deb")
+    host, program = fleet.hosts[0], require_release(LAST_RELEASE) / "muster"
+    shutil.copy(fleet.build_package(LAST_RELEASE, program), host.root / "root/old.deb")
     host.sh("dpkg --install /root/old.deb")
-    assert host.status()["version"].startswith("0.4.0")
+    assert host.status()["version"].startswith(LAST_RELEASE)
     fleet.playbook("site.yml", "--limit", host.address, "--check")
     fleet.playbook("site.yml", "--limit", host.address)
-    assert not host.status()["version"].startswith("0.4.0")
+    assert not host.status()["version"].startswith(LAST_RELEASE)
 
 
 def test_docker_setup(fleet):

@@ -7,8 +7,6 @@ from testkit.hosts import CONFIG_FILE, MESOS_CONFIG
 from testkit.lan import BACKEND, DNS_SERVER, OTHER_DNS_SERVER, SERVER_NAME, WEB_NAME
 from testkit.resolvers import MANAGERS, RESOLVED_DROP_IN, check_external_names, copy_release
 
-RELEASE_0_3_0, RELEASE_0_4_0 = "51fd326d", "92fc5741"
-
 
 def check_all_names(host, server):
     host.wait_until(lambda: host.resolve(WEB_NAME) == [BACKEND], "a cluster name resolves")
@@ -73,7 +71,7 @@ def test_lifecycle(host, lan, name):
                                             ("dhclient", False), ("resolved", True)])
 def test_setup_of_release_0_3_0(host, lan, name, converts):
     manager = prepare(host, name)
-    copy_release(host, RELEASE_0_3_0)
+    copy_release(host, "0.3.0")
     host.sh("/root/muster resolv install")
     host.reboot()
     check_all_names(host, DNS_SERVER)
@@ -90,7 +88,7 @@ def test_setup_of_release_0_3_0(host, lan, name, converts):
 
 def test_setup_of_release_0_4_0(host):
     prepare(host, "resolved_drop_in")
-    copy_release(host, RELEASE_0_4_0)
+    copy_release(host, "0.4.0")
     host.write(RESOLVED_DROP_IN, f"[Resolve]\nDNS={OTHER_DNS_SERVER}\n")
     host.sh("/root/muster resolv install; systemctl restart muster; muster resolv check")
     host.wait_until(lambda: OTHER_DNS_SERVER in host.run("muster", "resolve", SERVER_NAME).stdout, "muster forwards to the replaced server")

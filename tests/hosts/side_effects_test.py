@@ -7,7 +7,6 @@ from testkit.hosts import DEB
 from testkit.lan import BACKEND, DNS_SERVER, EXTERNAL_ADDRESS, EXTERNAL_NAME, WEB_NAME
 from testkit.resolvers import MANAGERS, Resolved, check_external_names, copy_release
 
-RELEASE_0_5_0 = "bd651326"
 DUMMY_ADDRESS = "192.0.0.8"
 OBSERVATIONS = {
     "addresses of the host's name": "getent ahosts $(hostname) | awk '/STREAM/ {print $1}'",
@@ -72,7 +71,7 @@ def test_other_programs_see_no_change(host, name):
     check("a reboot")
 
     # That release's verification would notice the effect of the accounts, which is absent if they are created later.
-    copy_release(host, RELEASE_0_5_0)
+    copy_release(host, "0.5.0")
     host.sh(f"muster resolv remove; /root/muster resolv install --no-verify; dpkg -i {DEB}")
     check("an upgrade from 0.5.0")
     assert "would write" not in host.sh("muster resolv install --dry-run")

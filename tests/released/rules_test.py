@@ -10,6 +10,7 @@ import pytest
 
 from testkit import LIMIT, MUSTER, mesos, require_programs, sh, wait_until
 from testkit.overlay import NETWORK_CONFIG, Overlay
+from testkit.releases import releases_since
 from testkit.single_node import SERVER_A, single_node
 from testkit.skips import require_release
 
@@ -42,7 +43,7 @@ def table_handle():
     return re.search(r"table ip muster \{ # handle (\d+)", sh("nft -a list table ip muster"))[1]
 
 
-@pytest.mark.parametrize("release", ["51fd326d", "92fc5741", "bd651326"])
+@pytest.mark.parametrize("release", releases_since("0.3.0"))
 def test_connections_to_vips_survive_an_upgrade_and_a_rollback(directory, release):
     released = require_release(release) / "muster"
     require_programs("nft")
@@ -52,8 +53,9 @@ def test_connections_to_vips_survive_an_upgrade_and_a_rollback(directory, releas
             node.stop()
             node.command[0] = str(program)
             node.start(CONFIG)
+            node.wait_for_reconciliation()
             node.wait_until(lambda: node.get("/v1/status")["lb"]["backends"] == len(VIPS), "the daemon serves both VIPs")
-            has_new_set = program == MUSTER or release == "bd651326"
+            has_new_set = program == MUSTER or release in releases_since("0.5.0")
             node.wait_until(lambda: ("outside_ports" in sh("nft list table ip muster")) == has_new_set, "the daemon has written its rules")
 
         sh("ip route add default dev eth0")
@@ -77,7 +79,7 @@ def test_connections_to_vips_survive_an_upgrade_and_a_rollback(directory, releas
 
 
 def test_running_containers_get_the_rules_of_each_version():
-    released = require_release("92fc5741")
+    released = require_release("0.4.0")
     with Overlay(2, NETWORK_CONFIG, start=False) as overlay:
         overlay.start(released / "muster")
         overlay.wait_for_convergence()

@@ -113,6 +113,6 @@ def check_external_names(host, server):
     host.wait_until(lambda: host.resolve(EXTERNAL_NAME.split(".")[0]) == [EXTERNAL_ADDRESS], "the search domain applies")
 
 
-def copy_release(host, commit):
+def copy_release(host, version):
     """Copies the program of an earlier release to /root/muster."""
-    shutil.copy(require_release(commit) / "muster", host.root / "root/muster")
+    shutil.copy(require_release(version) / "muster", host.root / "root/muster")

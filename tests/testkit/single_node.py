@@ -73,6 +73,14 @@ class SingleNode(Daemon):
     def reload(self, config: str) -> None:
         super().reload(self.full_config(config))
 
+    def wait_for_reconciliation(self) -> None:
+        """Waits until this run of the daemon has reconciled the kernel. The rules alone may be those of an earlier run."""
+        def has_reconciled() -> bool:
+            status = self.get("/v1/status")
+            return status["ready"] and status["lb"]["healthy"] and status["lb"].get("last_reconcile_seconds") is not None
+
+        self.wait_until(has_reconciled, "the daemon has reconciled the kernel")
+
     def start_master(self, vips: Iterable[str] = ()) -> None:
         """Starts a master with one task that has these VIP labels."""
         task = mesos.task("web.1", [mesos.port(31000, *vips)], statuses=[])

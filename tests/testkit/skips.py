@@ -7,6 +7,7 @@ import sys
 from typing import NoReturn
 
 from .programs import find_program, run
+from .releases import LAST_RELEASE, find_release, missing_release_reason
 
 SKIP_STATUS = 77
 
@@ -39,11 +40,6 @@ def require_ipv6() -> None:
         skip("the kernel has no IPv6 support")
 
 
-def require_release(commit: str) -> pathlib.Path:
-    """Returns the directory with the programs of an earlier release."""
-    if not os.environ.get("MUSTER_RELEASED"):
-        skip("MUSTER_RELEASED is not set to the directory of released binaries")
-    directory = pathlib.Path(os.environ["MUSTER_RELEASED"], commit)
-    if not directory.exists():
-        skip(f"{directory} does not exist")
-    return directory
+def require_release(version: str = LAST_RELEASE) -> pathlib.Path:
+    """Returns the directory with the programs of a release, such as "0.5.0"."""
+    return find_release(version) or skip(missing_release_reason(version))

@@ -7,6 +7,7 @@ import shutil
 import signal
 import socket
 import tempfile
+import threading
 
 import pytest
 
@@ -14,10 +15,9 @@ from testkit import mentions, mesos, wait_until
 from testkit.daemon import Daemon
 from testkit.namespaces import private_namespaces
 from testkit.programs import MUSTER, run
+from testkit.releases import LAST_RELEASE
 from testkit.skips import require_release
 from testkit.web import Handler, Server
-
-RELEASE_0_4_0 = "92fc5741"
 
 CONFIG = """
 [node]
@@ -51,9 +51,14 @@ class Master(Server):
         self.tasks = {}  # the host port of each task
         self.completed = []
         self.recovering = False  # the second agent has not reregistered
+        self.pause = threading.Lock()  # delays the responses while a test holds it
         master = self
 
         class MasterHandler(Handler):
+            def parse_request(self):
+                with master.pause:
+                    return super().parse_request()
+
             def do_GET(self):
                 self.respond(200, master.state())
 
@@ -217,11 +222,19 @@ def test_moved_host_that_keeps_its_agent_id_does_not_merge_clusters(nodes, keeps
     wait_until(all_report_conflict, "both clusters report the two leaders", interval=0.1)
     assert nodes.daemons[moved].metric('muster_problem{kind="cluster_conflict"}') == 1
 
+    def knows_staging_publisher(node):
+        return any(member["role"] == "publisher" and member["endpoints"][0].startswith(("127.0.0.21", f"127.0.0.{moved}"))
+                   for member in nodes.daemons[node].get("/v1/nodes")["nodes"])
+
+    # A starting node can copy a cluster that appears to have no publisher (docs/guides/gossip.md). It decides when its master responds.
+    wait_until(lambda: check_separation() and all(map(knows_staging_publisher, nodes.daemons)), "staging has a publisher", interval=0.1)
     publisher = 11 if nodes.publishes(11) else 12
     nodes.stop(publisher)
     production.fail_over()
     production.tasks["web.new"] = 31001
-    nodes.start(publisher, production, (11, 12, moved))
+    with production.pause:
+        nodes.start(publisher, production, (11, 12, moved))
+        wait_until(lambda: knows_staging_publisher(publisher), "the restarted node knows that publisher", interval=0.05)
     wait_until(lambda: check_separation() and all("web.new" in nodes.tasks(node) for node in (11, 12)), "production gets updates", interval=0.1)
     nodes.wait_for_tasks(staging, 21, moved)
 
@@ -344,8 +357,9 @@ def test_missing_agent_delays_no_other_task(nodes):
 
 
 @pytest.mark.parametrize("order", [(11, 12, 13, 14), (14, 13, 12, 11)], ids=["observers_first", "observers_last"])
-def test_updates_reach_all_nodes_during_an_upgrade_from_0_4_0_and_a_rollback(nodes, order):
-    old = require_release(RELEASE_0_4_0) / "muster"
+@pytest.mark.parametrize("version", ["0.4.0", LAST_RELEASE])
+def test_updates_reach_all_nodes_during_an_upgrade_and_a_rollback(nodes, version, order):
+    old = require_release(version) / "muster"
     master, plain = nodes.master(5050, "production"), 14
     master.tasks = {"web.0": 31000}
 

@@ -10,12 +10,12 @@ import pytest
 from testkit import require_programs, run, wait_until
 from testkit.cluster import NODE_CONFIG, Cluster, app
 from testkit.programs import MUSTER
+from testkit.releases import LAST_RELEASE
 from testkit.skips import require_release
 
 require_programs("haproxy")
 
 EDGE, WORKER, PUBLISHER = 1, 2, 3
-RELEASE_0_5 = "bd651326"
 FAILING = {"/orders": "crash_loop", "/api": "route_errors"}
 
 # Only the publisher observes Mesos, and only it has a signing key.
@@ -115,8 +115,9 @@ def test_facts_reach_all_nodes_without_polling(directory, is_signed):
 
 
 @pytest.mark.parametrize("old_node", [PUBLISHER, EDGE], ids=["old_publisher", "old_edge"])
-def test_release_0_5_exchanges_facts_with_this_one(directory, is_signed, old_node):
-    old = require_release(RELEASE_0_5) / "muster"
+@pytest.mark.parametrize("version", ["0.5.0", LAST_RELEASE])  # 0.5.0 polls for the facts
+def test_release_exchanges_facts_with_this_one(directory, is_signed, version, old_node):
+    old = require_release(version) / "muster"
     with MixedCluster(directory, is_signed, {old_node: old}) as cluster, cluster.client(), cluster.crash_loop():
         cluster.wait_for_failing(FAILING)
         (directory / "repaired").touch()
@@ -124,12 +125,12 @@ def test_release_0_5_exchanges_facts_with_this_one(directory, is_signed, old_nod
         cluster.assert_no_record_was_rejected()
 
 
-@pytest.mark.parametrize("commit", ["92fc5741", RELEASE_0_5])
-def test_earlier_release_ignores_the_records_and_deletes_its_own(directory, commit):
+@pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
+def test_earlier_release_ignores_the_records_and_deletes_its_own(directory, version):
     def remote_facts():
         return [fact["kind"] for row in cluster.get(EDGE, "/v1/apps") for fact in row["health"]["facts"] if fact["node"] == "10.66.0.3"]
 
-    old = require_release(commit) / "muster"
+    old = require_release(version) / "muster"
     with MixedCluster(directory, True, {WORKER: old}) as cluster:
         with cluster.client(), cluster.crash_loop():
             cluster.wait_for_failing(FAILING, (EDGE, PUBLISHER))

@@ -126,7 +126,7 @@ def request_until(stopped, apps):
 
 
 def test_upgrade_from_one_file_per_backend_fails_no_request(node):
-    released = require_release("54002c6") / "muster"
+    released = require_release("0.2.0") / "muster"
     apps = 90
     tasks = [app_task(f"app{number}", number, **({"BALANCE": "source"} if number % 10 == 0 else {})) for number in range(apps)]
     tasks += [app_task(f"idle{number}", number) for number in range(100, 400)]

@@ -8,6 +8,7 @@ import threading
 import pytest
 
 from testkit import MUSTER, mesos, require_programs, sh
+from testkit.releases import RELEASES, releases_since
 from testkit.single_node import SERVER_A, single_node
 from testkit.skips import require_release
 
@@ -59,11 +60,11 @@ def new_connections():
     assert errors == []
 
 
-@pytest.mark.parametrize("release", ["3a66c00", "54002c6", "51fd326d", "92fc5741", "bd651326"])
+@pytest.mark.parametrize("release", RELEASES)
 def test_connections_survive_an_upgrade_and_a_rollback(directory, release):
     released = require_release(release) / "muster"
     require_programs("nft")
-    released_slots = BACKENDS if release == "bd651326" else 1024
+    released_slots = BACKENDS if release in releases_since("0.5.0") else 1024
     tasks = [mesos.task(f"large.{number}", [mesos.port(31000, "11.0.0.1:80")], agent=number) for number in range(BACKENDS)]
     tasks.append(mesos.task("small.0", [mesos.port(31000, "11.0.0.2:80")]))
     addresses = [SERVER_A, *(f"10.3.0.{number}" for number in range(1, BACKENDS))]
@@ -75,6 +76,7 @@ def test_connections_survive_an_upgrade_and_a_rollback(directory, release):
         def run_until_programmed(program, slots):
             node.command[0] = str(program)
             node.start('lb.driver = "nft"\n')
+            node.wait_for_reconciliation()
             node.wait_until(lambda: f"11.0.0.1 . 80 : 0:{slots:x}" in sh("nft list map ip muster vips_tcp", check=False)
                             and sh("ip route show proto 109"), f"the large VIP has {slots} slots")
             node.wait_until(lambda: node.get("/v1/status")["lb"]["vips"] == 2, "both VIPs are programmed")

@@ -19,7 +19,7 @@ def excluded_nodes(node):
 
 @pytest.fixture(scope="module")
 def old_muster():
-    return require_release("3a66c00") / "muster"
+    return require_release("0.1.0") / "muster"
 
 
 @contextlib.contextmanager

@@ -720,7 +720,7 @@ def test_backend_is_ejected_only_if_it_really_fails(overlay, tenants):
 
 
 def test_node_of_an_older_release_is_reported():
-    old_muster = require_release("54002c6") / "muster"
+    old_muster = require_release("0.2.0") / "muster"
     require_ipv6()
     with PolicyOverlay(2) as overlay:
         new, old = overlay.nodes

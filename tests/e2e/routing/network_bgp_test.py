@@ -111,7 +111,7 @@ def test_dead_peer_is_reported_without_direct_routing(announcing_overlay):
 
 
 def test_configuration_of_release_0_3_0_works_and_is_reported(announcing_overlay):
-    node, released = announcing_overlay.nodes[0], require_release("51fd326d") / "muster"
+    node, released = announcing_overlay.nodes[0], require_release("0.3.0") / "muster"
     node.configure(network_config(PRIVATE_RANGE), f'vip_range_v4 = "{VIP_RANGE}"\noutside = ["{CLIENT}"]')
     node.restart()
     with router_bird(announcing_overlay), node_bird(node, "--vips", muster=released):

@@ -228,7 +228,7 @@ def test_stale_routes_on_another_interface_are_replaced_or_removed():
 
 
 def test_rollback_to_a_release_without_direct_routes():
-    old_muster = require_release("54002c6") / "muster"
+    old_muster = require_release("0.2.0") / "muster"
     with direct_pair() as overlay, Stream(*overlay.containers) as stream:
         one, two = overlay.nodes
         two.restart(overlay.config.replace('direct = "segment"', ""), old_muster)
