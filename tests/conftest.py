@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import subprocess
 import sys
 import tempfile
 
@@ -14,7 +15,7 @@ if os.access(BUILD_ROOT, os.W_OK):
 
 pytest.register_assert_rewrite("testkit")  # must precede the first import
 
-from testkit import checks, require_namespaces, require_programs  # noqa: E402
+from testkit import NoResponse, WaitTimeout, checks, require_namespaces, require_programs  # noqa: E402
 from testkit.logs import watched_logs  # noqa: E402
 from testkit.namespaces import private_namespaces  # noqa: E402
 from testkit.skips import SKIP_STATUS  # noqa: E402
@@ -74,11 +75,21 @@ def pytest_collection_modifyitems(config, items):
         items.reverse()
 
 
+def is_timeout(error):
+    """Returns true if a slow machine can explain the error, and any earlier error that it replaced during a cleanup."""
+    if not isinstance(error, (WaitTimeout, NoResponse, checks.TimeLimitExceeded, subprocess.TimeoutExpired)):
+        return False
+    return error.__suppress_context__ or error.__context__ is None or is_timeout(error.__context__)
+
+
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport():
+def pytest_runtest_makereport(item, call):
     report = (yield).get_result()
     if report.failed:
         report.sections.extend(watched_logs())
+        if not (call.excinfo and is_timeout(call.excinfo.value)):
+            # For tools/run-ctest. The line is flushed, because CTest may kill a teardown that hangs.
+            item.config.pluginmanager.get_plugin("terminalreporter").write(f"\nWRONG RESULT: {item.nodeid}\n", flush=True)
 
 
 def skip_reasons(terminal):

@@ -22,12 +22,11 @@ import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from testkit import poll, require_namespaces  # noqa: E402
-from testkit.checks import check, finish  # noqa: E402
+from testkit.checks import check, check_duration, finish  # noqa: E402
 from testkit.namespaces import ip, private_namespaces  # noqa: E402
 from testkit.waiting import seconds_until  # noqa: E402
 
 MUSTER, SOURCE, CASE = os.path.abspath(sys.argv[1]), pathlib.Path(sys.argv[2]).resolve(), sys.argv[3]
-SECONDS = 2 if os.environ.get("MUSTER_TIMING") == "1" else 60
 BACKEND = "10.0.0.11"
 VIP_NAME = "web.marathon.l4lb.thisdcos.directory"
 CONFIG = """[mesos]
@@ -102,8 +101,10 @@ def kernels(directory):
         for version in ("3.10", "4.18"):
             with agent(directory, sys.executable, "-B", str(SOURCE / "tests/support/older_kernel.py"), version) as daemon:
                 served = seconds_until(lambda: resolve_name("web.marathon.mesos") == BACKEND and vip_responds(), 60, interval=0.02)
-                check(f"without system calls newer than Linux {version}: DNS and VIPs are served within {SECONDS} s ({served and round(served, 2)} s)",
-                      served is not None and served <= SECONDS and daemon.poll() is None, (directory / "log").read_text()[-2000:])
+                check(f"without system calls newer than Linux {version}: DNS and VIPs are served",
+                      served is not None and daemon.poll() is None, (directory / "log").read_text()[-2000:])
+                if served is not None:
+                    check_duration("the startup", served, 2)
 
 
 class ForbiddenHandler(http.server.BaseHTTPRequestHandler):

@@ -258,6 +258,15 @@ def test_skips():
                 self.assertIn("SKIPPED: sample reason", result.stdout.splitlines())
                 self.assertEqual("line from the daemon" in result.stdout, status == 1)
 
+    def test_only_timeouts_are_not_reported_as_wrong_results(self):
+        cases = {"timeout": "wait_until(bool, timeout=0)", "slow": "check_duration('sample', 2, 1)", "assertion": "assert 1 == 2",
+                 "invariant": "wait_until(test_assertion)", "reset": "raise ConnectionResetError",
+                 "masked": "try: test_assertion()\n  finally: test_timeout()"}
+        source = "import pytest\nfrom testkit import check_duration, wait_until\npytestmark = pytest.mark.timed\n"
+        output = self.pytest(source + "".join(f"def test_{name}():\n  {body}\n" for name, body in cases.items()), MUSTER_TIMING="1").stdout
+        wrong = [line.partition("::test_")[2] for line in output.splitlines() if line.startswith("WRONG RESULT: ")]
+        self.assertEqual(wrong, ["assertion", "invariant", "reset", "masked"], output)
+
     def test_skipped_module(self):
         result = self.pytest(self.SAMPLES + "skip('sample reason')")
         self.assertEqual(result.returncode, 77, result.stdout)
@@ -302,7 +311,7 @@ class Lint(unittest.TestCase):
 def write_tests_that_fail_once(directory, label, count=1, output="", then=0):
     """Registers tests that print `output` and fail, and whose second attempt exits with `then`."""
     pathlib.Path(directory, "CTestTestfile.cmake").write_text("".join(
-        f'add_test("sample (#{n})" sh -c "[ ! -e {n} ] || exit {then}; touch {n}; echo {output}; exit 1")\n'
+        f'add_test("sample (#{n})" sh -c "[ ! -e {n} ] || exit {then}; touch {n}; echo \'{output}\'; exit 1")\n'
         f'set_tests_properties("sample (#{n})" PROPERTIES LABELS {label} SKIP_RETURN_CODE 77)\n' for n in range(count)))
 
 
@@ -330,13 +339,17 @@ class RunCtest(unittest.TestCase):
         self.assertEqual(self.skipping("this kernel has no IPVS", 77, MUSTER_STRICT="1")[0], 0)
         self.assertEqual(self.skipping("sample", 77, MUSTER_STRICT="1")[0], 1)
 
+    def test_strict_mode_requires_the_last_release(self):
+        self.assertEqual(self.skipping("the last release, 1.0.0, is not built", 77, MUSTER_STRICT="1")[0], 1)
+        self.assertEqual(self.skipping("an older release is not built", 77, MUSTER_STRICT="1")[0], 0)
+
     def test_strict_mode_finds_a_skip_inside_a_passing_program(self):
         self.assertEqual(self.skipping("sample", 0, MUSTER_STRICT="1")[0], 1)
 
-    def failing_once(self, label, **options):
+    def failing_once(self, label, stage="tests", **options):
         with tempfile.TemporaryDirectory() as directory:
             write_tests_that_fail_once(directory, label, **options)
-            result = run(ROOT / "tools/run-ctest", "tests", directory, MUSTER_LOG_DIR=directory)
+            result = run(ROOT / "tools/run-ctest", stage, directory, MUSTER_LOG_DIR=directory)
         return result.returncode, result.stdout.splitlines()[-1]
 
     def test_end_to_end_test_that_passes_its_second_attempt_is_reported_as_flaky(self):
@@ -350,6 +363,20 @@ class RunCtest(unittest.TestCase):
         self.assertEqual(self.failing_once("unit"), (1, "tests: 0 passed, 1 failed, 0 skipped"))
         self.assertEqual(self.failing_once("e2e", output="ERROR: AddressSanitizer"), (1, "tests: 0 passed, 1 failed, 0 skipped"))
         self.assertEqual(self.failing_once("e2e", count=3), (1, "tests: 0 passed, 3 failed, 0 skipped"))
+
+    def test_no_second_attempt_after_a_failed_assertion(self):
+        wait = "a.cpp:1: FATAL ERROR: REQUIRE( eventually(has_route) ) is NOT correct!"
+        self.assertEqual(self.failing_once("scenario", output=wait)[0], 0)
+        for output in ("WRONG RESULT: sample", "  FAILED  no connection failed", "AssertionError: lost",
+                       f"a.cpp:1: ERROR: CHECK( failed == 0 ) is NOT correct!\n{wait}", "a.cpp:1: FATAL ERROR: test case CRASHED"):
+            for label, stage in (("e2e", "tests"), ("timing", "timing")):
+                with self.subTest(output, stage=stage):
+                    self.assertEqual(self.failing_once(label, stage, output=output), (1, f"{stage}: 0 passed, 1 failed, 0 skipped"))
+
+    def test_missed_limit_gets_a_second_attempt_only_in_the_timing_stage(self):
+        output = "a.cpp:1: ERROR: CHECK( took < 3s ) is NOT correct!"
+        self.assertEqual(self.failing_once("timing", "timing", output=output, count=3)[0], 0)
+        self.assertEqual(self.failing_once("scenario", output=output)[0], 1)
 
     def test_flaky_results_are_kept_across_runs(self):
         with tempfile.TemporaryDirectory() as directory:

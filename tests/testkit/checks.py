@@ -8,6 +8,10 @@ failures: list[str] = []
 time_limits: list[str] = []  # the subjects of check_duration(), for conftest.py
 
 
+class TimeLimitExceeded(AssertionError):
+    """An operation succeeded, but too slowly."""
+
+
 def check(what: str, holds: object, detail: object = "") -> bool:
     """Prints and records the result of a check, and returns it. In pytest, use `assert` instead."""
     print(f"ok      {what}" if holds else f"FAILED  {what}\n  {str(detail)[-4000:]}", flush=True)
@@ -28,4 +32,5 @@ def check_duration(what: str, seconds: float, limit: float) -> None:
     time_limits.append(what)
     description = f"{what} (took {seconds:.2f} s, limit {limit:.2f} s)"
     print(description, flush=True)
-    assert seconds < limit or os.environ.get("MUSTER_TIMING") != "1", description
+    if seconds >= limit and os.environ.get("MUSTER_TIMING") == "1":
+        raise TimeLimitExceeded(description)
