@@ -29,6 +29,10 @@ muster_upgrade_test("released: a VIP with 65 backends keeps its connections duri
 muster_upgrade_test("released: an upgrade and a rollback replace the kernel rules under traffic" released/rules_test.py)
 muster_pytest("released: no request through the ingress fails during an upgrade from 0.2.0" e2e/edge/edge_haproxy_test.py SELECT "upgrade"
   LABELS e2e extended)
+set(fact_sample "(${last_release} and signed or 0.5.0 and plain or earlier_release)")
+muster_pytest("released: app facts in a mixed cluster (other combinations)" e2e/cluster/shared_facts_test.py
+  SELECT "exchanges and not ${fact_sample}" LABELS e2e long TIMEOUT 600)
 foreach(cases old_publisher old_edge earlier_release)
-  muster_pytest("released: app facts in a mixed cluster (${cases})" e2e/cluster/shared_facts_test.py SELECT ${cases} LABELS e2e extended)
+  muster_pytest("released: app facts in a mixed cluster (${cases})" e2e/cluster/shared_facts_test.py SELECT "${cases} and ${fact_sample}"
+    LABELS e2e extended)
 endforeach()
