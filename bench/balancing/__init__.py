@@ -1,0 +1,1 @@
+"""Measures the benefit and the cost of the policy least_connections."""
