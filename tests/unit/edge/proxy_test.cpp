@@ -100,6 +100,26 @@ Node started(Cluster& cluster, unsigned apps) {
   return node;
 }
 
+TEST_CASE("edge: a port that loses its backend no longer waits for slots") {
+  Cluster cluster;
+  Node node = started(cluster, 1);
+  Labels labels = labels_of("app0.example.org");
+  for (unsigned i = 3; i <= 40; ++i) cluster.put(task_of("/app0", i, labels));
+  node.reconcile(cluster.take());
+  const AppPort port = node.apps.ports().begin()->first;
+  REQUIRE(node.proxy.placement_of(port).missing > 0);
+
+  labels = {{"HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL", "10.0.0.0/8"},
+            {"HAPROXY_0_VHOST", "app0.example.org"},
+            {"HAPROXY_GROUP", "external"}};
+  for (unsigned i = 41; i <= 90; ++i) cluster.put(task_of("/app0", i, labels));
+  node.reconcile(cluster.take());
+  REQUIRE(node.proxy.placement_of(port).backend.empty());
+  CHECK(node.proxy.backends_waiting_for_slots().empty());
+  node.reload();
+  CHECK(!node.proxy.placement_of(port).backend.empty());
+}
+
 TEST_CASE("edge: reconciling in steps on a copy gives the same commands and files") {
   Cluster cluster;
   Node node = started(cluster, 5);
