@@ -6,6 +6,7 @@
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/io_context.hpp>
 
+#include "base/io/exceptions.hpp"
 #include "base/io/resolver.hpp"
 #include "base/io/rtnetlink.hpp"
 
@@ -57,6 +58,7 @@ std::optional<OwnAddress> find_own_address(const std::vector<RouteTarget>& targe
   asio::io_context context;
   asio::co_spawn(context, detect_own_address(targets, timeout, std::move(name_servers)),
                  [&](const std::exception_ptr& error, std::optional<OwnAddress> result) {
+                   log_isolated("the detection of this node's address", error);
                    if (!error) found = std::move(result);
                    context.stop();
                  });

@@ -31,6 +31,7 @@
 #include <boost/beast/http.hpp>
 
 #include "base/assert.hpp"
+#include "base/io/exceptions.hpp"
 #include "base/io/free_bind.hpp"
 #include "base/io/task_group.hpp"
 #include "base/io/to_asio.hpp"
@@ -176,11 +177,16 @@ HttpResponse busy_response(std::string text) {
   return response;
 }
 
+HttpResponse internal_error(const std::exception_ptr& failure) {
+  log_isolated("an HTTP request", failure);
+  return text_response(500, "internal error: cannot generate the response");
+}
+
 HttpResponse run_or_500(const std::function<HttpResponse()>& work) {
   try {
     return work();
-  } catch (const std::exception&) {
-    return text_response(500, "internal error: cannot generate the response");
+  } catch (...) {
+    return internal_error(std::current_exception());
   }
 }
 
@@ -289,7 +295,8 @@ asio::awaitable<void> HttpServer::Impl::run() {
     }
     ErrorCode ignored;  // a connection without it is merely slower
     socket.set_option(tcp::no_delay{true}, ignored);
-    group.spawn(serve(std::make_unique<Connection>(std::move(socket))));
+    group.spawn_isolated(serve(std::make_unique<Connection>(std::move(socket))),
+                         "an HTTP connection");
   }
   co_await asio::this_coro::reset_cancellation_state(asio::disable_cancellation());
   ErrorCode ignored;
@@ -544,8 +551,8 @@ Reply HttpServer::Impl::plan_reply(const Parser& parser, const Connection& conne
   try {
     reply.work = handler(target->request);
     if (!reply.work) reply.ready = text_response(404, "not found: unknown path");
-  } catch (const std::exception&) {
-    reply.ready = text_response(500, "internal error: cannot generate the response");
+  } catch (...) {
+    reply.ready = internal_error(std::current_exception());
   }
   return reply;
 }
@@ -570,9 +577,9 @@ asio::awaitable<bool> HttpServer::Impl::wait(Connection& connection, Reply& repl
           asio::co_spawn(control, work(), asio::deferred),
           asio::co_spawn(control, wait_for_disconnect(connection.stream.socket()), asio::deferred))
           .async_wait(asio::experimental::wait_for_one{}, asio::use_awaitable);
-  if (order[0] == 1) co_return false;
+  if (order[0] == 1 && !is_unexpected(failure)) co_return false;
   if (failure) {
-    reply.ready = text_response(500, "internal error: cannot generate the response");
+    reply.ready = internal_error(failure);
   } else {
     reply.work = std::move(found);
     if (!reply.work.make) reply.ready = text_response(404, "not found: unknown path");

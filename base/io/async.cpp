@@ -7,6 +7,8 @@
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
+#include "base/io/exceptions.hpp"
+
 namespace muster {
 
 boost::asio::awaitable<bool> finishes_within(boost::asio::awaitable<void> operation,
@@ -21,7 +23,7 @@ boost::asio::awaitable<bool> finishes_within(boost::asio::awaitable<void> operat
           asio::co_spawn(executor, std::move(operation), asio::deferred),
           deadline.async_wait(asio::deferred))
           .async_wait(asio::experimental::wait_for_one{}, asio::use_awaitable);
-  if (order[0] == 1 && !timer_error) co_return false;
+  if (order[0] == 1 && !timer_error && !is_unexpected(failure)) co_return false;
   if (failure) std::rethrow_exception(failure);
   co_return true;
 }

@@ -10,7 +10,8 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
-#include <boost/system/system_error.hpp>
+
+#include "base/io/exceptions.hpp"
 
 namespace muster {
 namespace asio = boost::asio;
@@ -22,16 +23,8 @@ asio::awaitable<void> either(asio::awaitable<void> one, asio::awaitable<void> ot
           asio::co_spawn(executor, std::move(one), asio::deferred),
           asio::co_spawn(executor, std::move(other), asio::deferred))
           .async_wait(asio::experimental::wait_for_one{}, asio::use_awaitable);
-  const auto rethrow_bug = [](const std::exception_ptr& failure) {
-    if (!failure) return;
-    try {
-      std::rethrow_exception(failure);
-    } catch (const boost::system::system_error& error) {
-      if (error.code() != asio::error::operation_aborted) throw;
-    }
-  };
-  rethrow_bug(first);
-  rethrow_bug(second);
+  if (is_unexpected(first)) std::rethrow_exception(first);
+  if (is_unexpected(second)) std::rethrow_exception(second);
 }
 
 asio::awaitable<void> sleep_for(Duration time) {

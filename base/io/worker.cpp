@@ -1,5 +1,6 @@
 #include "base/io/worker.hpp"
 
+#include <exception>
 #include <mutex>
 
 #include <boost/asio/as_tuple.hpp>
@@ -47,16 +48,24 @@ struct DetachWakeup {
 }  // namespace
 
 asio::awaitable<void> run_on_worker(asio::thread_pool& workers, std::function<void()> job) {
-  auto initiate = [&workers, &job](auto handler) {
+  std::exception_ptr failure;
+  auto initiate = [&workers, &job, &failure](auto handler) {
     auto guard = asio::make_work_guard(asio::get_associated_executor(handler));
-    asio::post(workers, [&job, handler = std::move(handler), guard = std::move(guard)]() mutable {
-      job();
-      asio::post(guard.get_executor(), std::move(handler));
-      guard.reset();
-    });
+    asio::post(workers,
+               [&job, &failure, handler = std::move(handler), guard = std::move(guard)]() mutable {
+                 try {
+                   job();
+                 } catch (...) {
+                   failure = std::current_exception();
+                 }
+                 asio::post(guard.get_executor(), std::move(handler));
+                 guard.reset();
+               });
   };
   co_await asio::async_initiate<const asio::use_awaitable_t<>&, void()>(initiate,
                                                                         asio::use_awaitable);
+  // The caller's task group decides whether this bug ends one request or the process.
+  if (failure) std::rethrow_exception(failure);
 }
 
 asio::awaitable<void> run_abandonable(asio::thread_pool& workers, std::function<void()> job) {

@@ -12,6 +12,7 @@
 
 #include "api/status.hpp"
 #include "base/external_vip.hpp"
+#include "base/io/exceptions.hpp"
 #include "base/io/local_addresses.hpp"
 #include "base/policy_labels.hpp"
 #include "base/task_identity.hpp"
@@ -136,9 +137,9 @@ std::optional<HostPort> choose_port_to_inspect(const TaskList& tasks, const Node
 }
 
 HttpResponse planned_vips_response(const ClusterDelta& cluster, const VipFilter& filter,
-                                   const NodeFindings& node) {
+                                   const NodeFindings& node, lb::Policy default_policy) {
   api::VipReports reports;
-  for (const lb::Balancer::VipStatus& vip : plan_local_vips(cluster)) {
+  for (const lb::Balancer::VipStatus& vip : plan_local_vips(cluster, default_policy)) {
     if (!filter.matches(vip)) continue;
     TaskList tasks;
     const VipFilter declares{vip_label(vip)};
@@ -328,9 +329,11 @@ void DiagnosisModule::inspect_port(const std::string& argument,
              [endpoint = *port, source = *client, respond,
               protocol = words.back() == "udp" ? Protocol::udp : Protocol::tcp,
               is_inspecting = is_inspecting_, control = modules_.runtime.control()] {
-               const auto state = read_port_state(endpoint, protocol, source);
-               const api::Diagnosis found =
-                   state ? explain_port(endpoint, protocol, *state) : api::Diagnosis{};
+               api::Diagnosis found;
+               run_isolated("a port inspection", [&] {
+                 const auto state = read_port_state(endpoint, protocol, source);
+                 if (state) found = explain_port(endpoint, protocol, *state);
+               });
                asio::post(control,
                           [respond, is_inspecting, text = json::serialize(api::to_json(found))] {
                             *is_inspecting = false;
@@ -449,8 +452,9 @@ Reply DiagnosisModule::vips_reply(const Request& request) {
   const VipFilter filter{request.text("vip"), modules_.state.view()};
   if (filter.empty()) return text_reply(400, "vip: expected a VIP, like ?vip=web.marathon:80");
   if (modules_.lb.balancer() == nullptr) {
-    return {[cluster = deferred_snapshot(modules_.state.view()), filter, node = node_findings()] {
-              return planned_vips_response(cluster(), filter, node);
+    return {[cluster = deferred_snapshot(modules_.state.view()), filter, node = node_findings(),
+             policy = modules_.runtime.config.lb.policy] {
+              return planned_vips_response(cluster(), filter, node, policy);
             },
             Cost::listing};
   }

@@ -7,6 +7,7 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 
+#include "base/io/exceptions.hpp"
 #include "base/io/token.hpp"
 #include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
@@ -107,7 +108,10 @@ void ClusterQueries::handle(const std::string& query, Respond respond) const {
   const std::size_t end = std::min(query.find(' '), query.size());
   const auto found = handlers_.find(std::string_view{query}.substr(0, end));
   if (found == handlers_.end()) return respond(std::nullopt);
-  found->second(end == query.size() ? "" : query.substr(end + 1), std::move(respond));
+  // A handler that fails may have responded already. Otherwise, the sender's timeout applies.
+  run_isolated("a cluster query", [&] {
+    found->second(end == query.size() ? "" : query.substr(end + 1), std::move(respond));
+  });
 }
 
 std::shared_ptr<ClusterQueries::Round> ClusterQueries::send(const Query& query,

@@ -11,6 +11,7 @@
 #include <boost/asio/this_coro.hpp>
 
 #include "base/io/cpu_time.hpp"
+#include "base/io/exceptions.hpp"
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
 #include "metrics/http_encoding.hpp"
@@ -231,9 +232,7 @@ asio::awaitable<Work> BlockingQueries::rebuild(std::string list, std::uint64_t i
                                              &work] {
     const auto worker_start = thread_cpu_time();
     HttpResponse response;
-    try {
-      response = work.make();
-    } catch (const std::exception&) {
+    if (!run_isolated("an HTTP request", [&] { response = work.make(); })) {
       return HttpResponse{
           500, "text/plain; charset=utf-8", "internal error while building the response\n", {}};
     }

@@ -17,6 +17,7 @@
 
 #include "api/control.hpp"
 #include "base/io/async.hpp"
+#include "base/io/exceptions.hpp"
 #include "base/io/unique_fd.hpp"
 
 namespace muster::daemon {
@@ -108,7 +109,9 @@ asio::awaitable<void> Control::run() {
       continue;
     }
     // Above the bound it is closed at once: whoever asks sees it, and may ask again.
-    if (connections_ < kMaxControlConnections) tasks_.spawn(serve(std::move(socket)));
+    if (connections_ < kMaxControlConnections) {
+      tasks_.spawn_isolated(serve(std::move(socket)), "a control connection");
+    }
   }
   tasks_.stop();
   co_await asio::this_coro::reset_cancellation_state(asio::disable_cancellation());
@@ -116,7 +119,11 @@ asio::awaitable<void> Control::run() {
 }
 
 asio::awaitable<void> Control::serve(Protocol::socket socket) {
-  ++connections_;
+  struct Counted {
+    std::size_t& count;
+    ~Counted() { --count; }
+  };
+  const Counted counted{++connections_};
   ucred peer{};
   socklen_t size = sizeof peer;
   const bool known =
@@ -128,7 +135,6 @@ asio::awaitable<void> Control::serve(Protocol::socket socket) {
     auto writing = write_all(socket, answer(*line, {peer.uid, peer.pid}));
     co_await with_timeout(std::move(writing), kLimit);
   }
-  --connections_;
 }
 
 std::string Control::answer(std::string_view line, Peer peer) const {
@@ -141,7 +147,9 @@ std::string Control::answer(std::string_view line, Peer peer) const {
                refusal("expected a JSON object on one line, with a string field \"do\"")) +
            '\n';
   }
-  return json::serialize(handler_(*request, peer)) + '\n';
+  json::value response = refusal("the command failed with an internal error; see the daemon's log");
+  run_isolated("a control command", [&] { response = handler_(*request, peer); });
+  return json::serialize(response) + '\n';
 }
 
 }  // namespace muster::daemon

@@ -8,6 +8,7 @@
 #include <boost/asio/ip/unicast.hpp>
 #include <boost/asio/steady_timer.hpp>
 
+#include "base/io/exceptions.hpp"
 #include "base/io/resolver.hpp"
 #include "base/io/to_asio.hpp"
 #include "base/policy_labels.hpp"
@@ -67,6 +68,7 @@ class ProbeRun : public std::enable_shared_from_this<ProbeRun> {
     asio::co_spawn(control_, resolver_.resolve(name, kProbeLookupTimeout),
                    [self = shared_from_this(), expected](const std::exception_ptr& failure,
                                                          Result<std::vector<IpAddress>> found) {
+                     log_isolated("a connectivity probe", failure);
                      if (failure || !found) {
                        self->failures_ += "name does not resolve\n";
                      } else if (std::ranges::find(*found, expected) == found->end()) {

@@ -6,6 +6,7 @@
 #include <boost/asio/post.hpp>
 
 #include "base/io/cpu_time.hpp"
+#include "base/io/exceptions.hpp"
 #include "base/io/local_addresses.hpp"
 #include "lb/io/connections_traffic.hpp"
 
@@ -46,7 +47,9 @@ void LocalCalls::report(const cluster::Table& view, std::uint64_t revision,
     next_refresh_ = TimePoint::max();  // until refresh() has measured its cost
   }
   boost::asio::post(*worker_, [this, input = std::move(input), respond = std::move(respond)] {
-    if (input != nullptr) refresh(*input);
+    if (input != nullptr && !run_isolated("a service map request", [&] { refresh(*input); })) {
+      next_refresh_ = Clock::now();
+    }
     respond(report_);
   });
 }

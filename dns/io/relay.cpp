@@ -8,6 +8,7 @@
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
+#include "base/io/exceptions.hpp"
 #include "base/io/random.hpp"
 #include "dns/io/client.hpp"
 #include "dns/io/sockets.hpp"
@@ -49,8 +50,12 @@ void Relay::add_tls(std::size_t upstream, const Tls& tls, TlsTallies& tallies) {
   TlsUpstream::Events events;
   events.reply = [this, upstream](Forwarder::ExchangeId exchange, std::uint16_t id,
                                   std::span<const std::byte> reply) {
-    return forwarder_.on_reply(Clock::now(), exchange, upstream, Transport::tls, id, reply,
-                               from_tls_);
+    bool is_accepted = false;
+    run_isolated("a forwarded DNS query", [&] {
+      is_accepted = forwarder_.on_reply(Clock::now(), exchange, upstream, Transport::tls, id, reply,
+                                        from_tls_);
+    });
+    return is_accepted;
   };
   events.settled = [this] { perform_tls(); };
   events.lost = [this, upstream](bool was_open, const std::vector<Forwarder::ExchangeId>& waiting) {
@@ -117,7 +122,7 @@ void Relay::perform(Forwarder::Actions& actions) {
       } else if (can_connect(send.upstream)) {
         ++tcp_running_;
         const Upstream& upstream = forwarder_.upstreams()[send.upstream];
-        tcp_.spawn(send_tcp(std::move(send), upstream));
+        tcp_.spawn_isolated(send_tcp(std::move(send), upstream), "a forwarded DNS query");
       } else if (send.transport == Transport::tcp) {
         forwarder_.on_error(Clock::now(), send.exchange, send.upstream, Transport::tcp, more);
       }
@@ -303,8 +308,14 @@ asio::awaitable<void> Relay::send_tcp(Forwarder::Send send, Upstream upstream) {
   send.query[0] = static_cast<std::byte>(id >> 8);
   send.query[1] = static_cast<std::byte>(id & 0xFF);
   const Duration limit = upstream.tcp_only ? kTcpOnlyLimit : kTcpLimit;
-  auto asked = ask_tcp(upstream, std::move(send.query), limit);
-  const Result<std::vector<std::byte>> reply = co_await std::move(asked);
+  Result<std::vector<std::byte>> reply = ErrorCode{asio::error::connection_aborted};
+  try {
+    auto asked = ask_tcp(upstream, std::move(send.query), limit);
+    reply = co_await std::move(asked);
+  } catch (...) {
+    --tcp_running_;
+    throw;
+  }
   --tcp_running_;
   Forwarder::Actions actions;
   const TimePoint now = Clock::now();
@@ -346,7 +357,9 @@ void Relay::receive(Port& port) {
       continue;
     }
     for (std::size_t i = 0; i < static_cast<std::size_t>(got); ++i) {
-      take_reply(port, {buffer_.get() + i * kMaxMessageSize, received_[i].msg_len}, now, actions);
+      run_isolated("a forwarded DNS query", [&] {
+        take_reply(port, {buffer_.get() + i * kMaxMessageSize, received_[i].msg_len}, now, actions);
+      });
     }
     if (static_cast<unsigned>(got) < kReceiveBatch) break;
   }

@@ -7,6 +7,7 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/write.hpp>
 
+#include "base/io/exceptions.hpp"
 #include "dns/core/transfer.hpp"
 
 namespace muster::dns {
@@ -136,8 +137,11 @@ bool TcpConnections::full(const Connection& connection) {
 // Answers what has been read, writes what has been answered, reads on; may end the connection.
 void TcpConnections::pump(Connection& connection) {
   connection.busy = true;
-  if (!connection.shut) send_zone(connection);
-  if (!connection.shut) take_messages(connection);
+  const bool is_handled = run_isolated("a DNS connection", [&] {
+    if (!connection.shut) send_zone(connection);
+    if (!connection.shut) take_messages(connection);
+  });
+  if (!is_handled) shut(connection);
   connection.busy = false;
   write(connection);
   read(connection);

@@ -5,6 +5,8 @@
 
 #include <boost/asio/post.hpp>
 
+#include "base/io/exceptions.hpp"
+
 namespace muster::dns {
 
 UdpSocket::UdpSocket(Worker& worker, ListenSockets& sockets)
@@ -83,16 +85,18 @@ bool UdpSocket::serve_batch() {
     if (wildcard_) forget_interface(header);
     Slot& slot = slots_[i];
     const std::span message{slot.query.data(), received_[i].msg_len};
-    const Answer answer = worker_.respond(message, slot.parsed, slot.verdict, Transport::udp,
-                                          octets_of(slot.from), zones, slot.reply);
-    if (answer.kind == Answer::Kind::forward) {
+    Answer answer{};
+    const bool is_handled = run_isolated("a DNS query", [&] {
+      answer = worker_.respond(message, slot.parsed, slot.verdict, Transport::udp,
+                               octets_of(slot.from), zones, slot.reply);
+      if (answer.kind != Answer::Kind::forward) return;
       const auto* const control = static_cast<const char*>(header.msg_control);
       worker_.forward(
           message, slot.parsed, answer.opt, Transport::udp,
           Worker::UdpClient{
               this, slot.from, header.msg_namelen, {control, control + header.msg_controllen}});
-    }
-    if (answer.kind != Answer::Kind::reply) continue;
+    });
+    if (!is_handled || answer.kind != Answer::Kind::reply) continue;
     slot.out = {slot.reply.data(), answer.size};
     msghdr& out = replies_[replies++].msg_hdr;
     out = header;  // back to where it came from, from where it came to

@@ -8,6 +8,7 @@
 #include <boost/asio/post.hpp>
 #include <prometheus/metric_family.h>
 
+#include "base/io/exceptions.hpp"
 #include "base/io/named_pool.hpp"
 #include "base/io/snapshot.hpp"
 #include "edge/io/haproxy_client.hpp"
@@ -56,7 +57,11 @@ class StatsCollector::Reader {
     const auto result = std::make_shared<std::promise<R>>();
     std::future<R> future = result->get_future();
     boost::asio::post(thread, [waiting = std::weak_ptr{result}, work = std::move(work)] {
-      if (const auto promise = waiting.lock()) promise->set_value(work());
+      const auto promise = waiting.lock();
+      if (promise == nullptr) return;
+      R value{};
+      run_isolated("a request for ingress statistics", [&] { value = work(); });
+      promise->set_value(std::move(value));
     });
     return future.wait_for(timeout) == std::future_status::ready ? future.get() : R{};
   }

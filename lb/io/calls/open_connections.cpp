@@ -10,6 +10,7 @@
 #include <linux/netfilter/nf_conntrack_tcp.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 
+#include "base/io/exceptions.hpp"
 #include "base/io/local_addresses.hpp"
 #include "base/io/netlink.hpp"
 #include "base/io/socket_diag.hpp"
@@ -114,7 +115,9 @@ void ConnectionReader::begin() {
                [self, waiting = std::move(waiting), open = std::move(open), elapsed] {
                  self->due_ = Clock::now() + std::min(elapsed * kReadPauseFactor, kMaxReadPause);
                  self->reading_ = false;
-                 for (const Done& done : waiting) done(*open);
+                 for (const Done& done : waiting) {
+                   run_isolated("a request for open connections", [&] { done(*open); });
+                 }
                  if (!self->waiting_.empty()) {
                    Done next = std::move(self->waiting_.back());
                    self->waiting_.pop_back();

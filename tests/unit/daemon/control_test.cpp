@@ -1,6 +1,7 @@
 #include "daemon/lifecycle/control.hpp"
 
 #include <cstring>
+#include <stdexcept>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -30,6 +31,7 @@ class Room {
   void open() {
     control_ = std::make_unique<Control>(
         context_.get_executor(), path(), [](const json::object& request, Control::Peer peer) {
+          if (request.contains("throw")) throw std::logic_error{"bug"};
           return json::object{{"ok", true}, {"echo", request}, {"uid", peer.uid}};
         });
     REQUIRE(control_->start());
@@ -82,6 +84,15 @@ class Room {
   std::unique_ptr<Control> control_;
   std::thread thread_;
 };
+
+TEST_CASE("control: a command that throws fails, and later commands still work") {
+  Room room;
+  room.serve();
+  for (std::size_t i = 0; i <= kMaxControlConnections; ++i) {
+    CHECK(room.ask("{\"do\": \"x\", \"throw\": 1}\n").starts_with("{\"ok\":false"));
+  }
+  CHECK(room.ask("{\"do\": \"x\"}\n").starts_with("{\"ok\":true"));
+}
 
 TEST_CASE("control: one line asks, one answers, and the socket goes with the daemon") {
   Room room;
