@@ -19,6 +19,8 @@
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
+#include "base/io/state_file.hpp"
+
 namespace muster::host {
 namespace {
 
@@ -101,6 +103,16 @@ std::vector<UniqueFd> take_kept_sockets() {
 void drop_kept_sockets() {
   notify("FDSTOREREMOVE=1\nFDNAME=dns");
   await_manager();
+}
+
+bool is_crash_looping() {
+  constexpr int kLoopFailures = 3;  // the restart delays begin here, too
+  const char* const directory = std::getenv("RUNTIME_DIRECTORY");
+  if (directory == nullptr) return false;
+  const auto text = read_text(std::string{directory} + "/failures");
+  int failures = 0;
+  if (text) std::from_chars(text->data(), text->data() + text->size(), failures);
+  return failures >= kLoopFailures;
 }
 
 boost::asio::awaitable<void> keep_watchdog() {

@@ -29,6 +29,10 @@ std::vector<UniqueFd> take_kept_sockets();
 /// asks is refused then, and another server is asked at once.
 void drop_kept_sockets();
 
+/// Returns true if the service's last three runs have failed in quick succession, according to the
+/// count of muster-restart-delay.
+bool is_crash_looping();
+
 /// Says `WATCHDOG=1` twice per WATCHDOG_USEC from the executor it runs on, so that a thread that
 /// hangs is noticed. Returns at once where no watchdog is set; else runs until cancelled.
 boost::asio::awaitable<void> keep_watchdog();
