@@ -21,6 +21,7 @@
 #include "host/port_owner.hpp"
 #include "host/system.hpp"
 #include "lb/io/driver_choice.hpp"
+#include "mesos/core/snapshot_builder.hpp"
 
 namespace muster::cli {
 namespace {
@@ -112,6 +113,10 @@ bool reports_no_state(const api::Status& status) {
   return std::ranges::count(status.problems, "no_state", &api::Problem::kind) > 0;
 }
 
+bool lacks_mesos_permissions(const api::Status& status) {
+  return status.observation.last_error == mesos::kBlind;
+}
+
 // A daemon that has just started has no cluster state yet, which is no fault. Waits until it either
 // has the state or reports the problem no_state, and returns its status.
 std::optional<api::Status> settled_daemon_status(const Config& config) {
@@ -120,7 +125,7 @@ std::optional<api::Status> settled_daemon_status(const Config& config) {
   const auto deadline = std::chrono::steady_clock::now() + kMaxWait;
   auto status = local_daemon_status(config);
   while (status && !status->cluster.complete && !reports_no_state(*status) &&
-         std::chrono::steady_clock::now() < deadline) {
+         !lacks_mesos_permissions(*status) && std::chrono::steady_clock::now() < deadline) {
     std::this_thread::sleep_for(kPollInterval);
     status = local_daemon_status(config);
   }
@@ -210,7 +215,16 @@ void show_problems_here(const std::optional<api::Status>& status, CheckOutput& o
   out.section("running daemon");
   out.text(cli::show_problems(*status));
   for (const api::Problem& problem : status->problems) out.record("advice", problem.text);
+  const std::string& mesos_error = status->observation.last_error;
+  if (lacks_mesos_permissions(*status)) {
+    return out.show({PreflightResult::Level::missing, mesos_error,
+                     "add muster's principal to the ACLs of the Mesos masters"});
+  }
   if (!status->problems.empty()) return;
+  // An outage becomes a problem only after a grace period.
+  if (status->ready && !mesos_error.empty()) {
+    return out.show({PreflightResult::Level::advice, mesos_error, ""});
+  }
   if (status->ready) return out.show({PreflightResult::Level::good, "no problems", ""});
   out.show({PreflightResult::Level::advice, "not ready: " + join(status->not_ready), ""});
 }
@@ -264,6 +278,8 @@ int preflight(const std::string& config_file, bool json,
   std::string verdict = "muster can run here" + (taken.empty() ? "" : ", with driver " + taken);
   const bool lacks_state = expects_state(given) && status && !status->cluster.complete;
   if (lacks_state) verdict += ", but the running daemon has no cluster state";
+  const bool lacks_permissions = status && lacks_mesos_permissions(*status);
+  if (lacks_permissions) verdict += "; Mesos hides its tasks from muster";
   if (!overlay_works) verdict += ", but the overlay network has problems";
   const auto is_good = [](const PreflightResult& one) {
     return one.level == PreflightResult::Level::good;
@@ -278,7 +294,7 @@ int preflight(const std::string& config_file, bool json,
   if (!ports) verdict = "muster cannot start here: another process is using a required port";
   if (!address) verdict = "muster cannot run here: node.address is not a local address";
   const bool can_run = balances && ports && address && overlay_works && docker_works;
-  return out.finish(can_run && !lacks_state, verdict);
+  return out.finish(can_run && !lacks_state && !lacks_permissions, verdict);
 }
 
 }  // namespace muster::cli

@@ -141,7 +141,7 @@ void Participant::announce(TimePoint now, Steps& steps) {
 }
 
 bool Participant::admit(const Observation& observation, const MesosLeader& leader, TimePoint now,
-                        Steps& steps) {
+                        Steps& steps, bool hides_tasks) {
   if (role_ != Role::publisher) return false;
   if (!observation.snapshot) return cluster_.leading();
   // All others would take over what this node has on disk.
@@ -150,7 +150,7 @@ bool Participant::admit(const Observation& observation, const MesosLeader& leade
     take_role(election_.role(), now, steps);
     return false;
   }
-  reach_ = true;
+  reach_ = !hides_tasks;
   steps.leaves_cluster = choice_.publish(leader) == LeaderChoice::Change::moved;
   const bool lacks_tasks = standing_.state() == ReplicaState::established &&
                            !view.complete_record() && observation.recovering;

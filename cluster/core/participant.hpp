@@ -64,7 +64,9 @@ class Participant {
   bool ignores(const Member& publisher) const;
 
   /// An observation of `leader` arrived. True: it is for the Cluster, after the steps.
-  bool admit(const Observation&, const MesosLeader& leader, TimePoint now, Steps&);
+  /// A master that `hides_tasks` does not count as reachable.
+  bool admit(const Observation&, const MesosLeader& leader, TimePoint now, Steps&,
+             bool hides_tasks = false);
 
   Role role() const noexcept { return role_; }
   /// What is told of this node at the start.

@@ -56,6 +56,7 @@ struct ObserverOptions {
   std::optional<Duration> silence_limit;  // of a stream; not set: five heartbeats
   Duration probe_interval{4000};          // see LeaderMonitor
   Duration slow_grace{30'000};            // of a record or a /state that trickles; see Pace
+  Duration hidden_interval{10'000};       // between checks of a master that lists no tasks
   Duration backoff_min{250};
   Duration backoff_max{30'000};
   std::size_t max_response_bytes = std::size_t{1} << 30;  // of a record or a /state
@@ -98,6 +99,9 @@ class Observer {
   /// list that ZooKeeper reports, so that the caller can save it for the next run.
   using OnMasters = std::function<void(const std::vector<MasterInfo>&)>;
   void set_saved_masters(std::vector<MasterInfo> masters, OnMasters on_change);
+  /// `serves_tasks` returns true if this node has tasks to lose. A master that lists none is then
+  /// distrusted while it fails to report whether resources are in use.
+  void set_serves_tasks(std::function<bool()> serves_tasks);
 
   /// Asks the leading master once for the addresses of its agents, whether or not it is observed.
   /// The error is one sentence. As cheap for the master as a page of its own; not to be repeated

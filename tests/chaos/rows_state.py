@@ -1,6 +1,7 @@
-"""Sources of wrong state: an old state file, another cluster's master, and a returning publisher."""
+"""Sources of wrong state: an old state file, another cluster's master, a master that hides its tasks, and a returning publisher."""
 import collections
 import contextlib
+import json
 import signal
 import time
 from typing import Any
@@ -8,11 +9,14 @@ from typing import Any
 from matrix import row
 from testkit import mesos
 from testkit.cluster import NODE_CONFIG
+from testkit.mesos_acls import AclMaster
 from testkit.netns import Namespace
+from testkit.waiting import seconds_until
 from testkit.web import Handler, Server
 
 STATE_FILE = "/run/muster-dev/state/state"
 MASTER, FOREIGN_MASTER = ("10.66.0.250", 5050), ("10.66.0.4", 5050)  # the latter is on node 4
+ACL_MASTER = ("10.66.0.4", 5055)
 STATIC_VIP = '[[vip]]\nname = "db:80"\nbackends = ["10.66.0.101:80"]\n'
 
 
@@ -72,6 +76,44 @@ def master_foreign(r: Any) -> None:
         r.until("an update reaches all nodes", lambda: len(room.truth()) == 7 and not room.wrong(), 45)
     r.hold("the publisher is the same", room.publisher() == publisher, room.publisher())
     r.unharmed(seen)
+
+
+@row("tasks-hidden", "Elect a master whose ACLs hide all tasks, restart the publisher, and then grant the permissions",
+     holds="no connection fails; all nodes report stale state and fail the gate", spoils=True,
+     config='[mesos]\nmasters = ["http://%s:%d", "http://%s:%d"]\n' % (*MASTER, *ACL_MASTER))
+def tasks_hidden(r: Any) -> None:
+    room = r.room
+
+    def reports_stale_state(node: int, cause: str = "") -> bool:
+        problems = (room.get(node, "/v1/status") or {}).get("problems", [])
+        return any(problem["kind"] == "state_old" and cause in problem["text"] for problem in problems)
+
+    def passing_nodes(seconds: int) -> list[int]:
+        return [node for node in room.all_nodes() if room.try_on(node, room.build / "muster", "status", "--wait", f"{seconds}s")[0] == 0]
+
+    response = room.sh(1, """curl -s -H 'Content-Type: application/json' -d '{"type": "GET_STATE"}' http://%s:%d/api/v1""" % MASTER)
+    backends = room.truth()
+    with r.traffic() as seen:
+        room("master", "kill")
+        with Namespace(f"/proc/{room.pid(4)}/ns/net").entered():
+            master = AclMaster(json.loads(response)["get_state"], ACL_MASTER, view_tasks=False)
+        with master:
+            master.fail_over()
+            r.until("the publisher and the standby have subscribed", lambda: len(master.streams) >= 2)
+            master.reregister()
+            took = r.until("all nodes report the permissions", lambda: all(reports_stale_state(node, "permissions") for node in room.all_nodes()))
+            r.figure(f"reported everywhere in {took:.1f} s")
+            gap = seconds_until(lambda: not all(map(reports_stale_state, room.all_nodes())), 60, interval=2)
+            r.hold("the reports last while the standby changes", gap is None, f"one ended after {gap} s")
+            publisher = room.publisher() or 1
+            room.restart(publisher)
+            passing = passing_nodes(10)
+            r.hold("no node passes the gate", not passing, passing)
+            r.hold("all nodes have kept the backends", all(room.backends(node) == backends for node in room.all_nodes()))
+            master.view_tasks = True
+            took = r.until("all nodes pass the gate", lambda: len(passing_nodes(5)) == room.nodes)
+            r.figure(f"recovered in {took:.1f} s")
+    r.unharmed(seen, silent=(publisher,))
 
 
 @row("publisher-returns", "Remove a static VIP while the only observer is stopped, and then start the observer",
