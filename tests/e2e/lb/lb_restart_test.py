@@ -9,13 +9,16 @@ import time
 
 import pytest
 
-from testkit import mesos, require_programs, run, wait_until
+from testkit import mesos, poll, require_programs, run, wait_until
 from testkit.checks import check_duration
 from testkit.namespaces import ip
-from testkit.single_node import NODE, SERVER_A, single_node
+from testkit.single_node import NODE, SERVER_A, SERVER_B, single_node
 
 BACKEND_PORTS = {"old": 31000, "kept": 31001}
 LITERAL_VIP = ("198.51.100.9", 80)
+NFT = 'lb.driver = "nft"\n'
+# In seconds, these outlast the daemon's waits for its peers and for missing Mesos agents.
+PEER_WAIT, AGENT_WAIT = 6, 35
 
 
 @pytest.fixture
@@ -81,6 +84,90 @@ def connect_to_vip():
         return client.connect_ex(LITERAL_VIP)
 
 
+def wait_for_ports(node, ports):
+    wait_until(lambda: kernel_ports(node) == ports, f"the kernel has the ports {ports}", detail=lambda: kernel_ports(node))
+
+
+def assert_kernel_keeps(node, ports, seconds):
+    wait_for_ports(node, ports)
+    assert not poll(lambda: kernel_ports(node) != ports, seconds, 0.5), kernel_ports(node)
+
+
+def deploy_without_saving(node, stop):
+    """Leaves port 31000 in the saved state and port 31001 in the kernel. `stop` ends the daemon, soon after a clean restart."""
+    obstacle = node.state_directory / "state.new"
+    with mesos.StubMaster(tcp_state(old=31000)) as master:
+        node.start(NFT)
+        wait_for_ports(node, {31000})
+        node.stop()
+        obstacle.mkdir()
+        master.state = tcp_state(new=31001)
+        node.start(NFT)
+        wait_for_ports(node, {31001})
+        wait_until(lambda: node.get("/v1/status")["cluster"]["age_seconds"] is not None, "the state counts as current")
+        stop()
+    obstacle.rmdir()
+
+
+@pytest.mark.parametrize("shutdown", ["clean", "power_loss"])
+def test_saved_state_replaces_an_old_ruleset_after_a_boot(node, shutdown):
+    require_programs("nft")
+    with mesos.StubMaster(tcp_state(old=31000)) as master:
+        node.start(NFT)
+        wait_for_ports(node, {31000})
+        ruleset = run("nft", "list", "ruleset", check=True).stdout
+        node.stop()
+        master.state = tcp_state(new=31001)
+        node.start(NFT)
+        wait_for_ports(node, {31001})
+        node.stop()
+    if shutdown == "power_loss":
+        (node.state_directory / "state.unsaved").write_text("00000000-0000-4000-8000-000000000000")  # the ID of another boot
+    run("nft", "-f", "-", input="flush ruleset\n" + ruleset, check=True)
+    with socket.create_server((SERVER_A, 31000)), socket.create_server((SERVER_A, 31001)) as server:
+        node.start(NFT)
+        wait_for_ports(node, {31001})
+        assert connect_to_vip() == 0 and select.select([server], [], [], 5)[0]
+
+
+def test_recovered_backend_returns_after_a_clean_restart_without_a_master(node):
+    with socket.create_server((SERVER_A, 31000), backlog=1024):
+        with mesos.StubMaster(tcp_state(a=31000, b=31001)):
+            node.start(NFT)
+            wait_for_ports(node, {31000, 31001})
+            wait_until(lambda: connect_to_vip() == 0 and kernel_ports(node) == {31000}, "the refusing backend is ejected", interval=0.1)
+            node.stop()
+        with socket.create_server((SERVER_A, 31001)):
+            node.start(NFT)
+            wait_for_ports(node, {31000, 31001})
+
+
+@pytest.mark.parametrize("ending", ["kill", "stop"], ids=["crash", "failed_final_save"])
+def test_kernel_stays_ahead_through_a_later_clean_restart(node, ending):
+    deploy_without_saving(node, getattr(node, ending))
+    node.start(NFT)
+    node.stop()
+    node.start(NFT)
+    assert_kernel_keeps(node, {31001}, PEER_WAIT)
+
+
+def test_missing_agent_does_not_keep_an_ended_task_after_a_crash_slow(node):
+    deploy_without_saving(node, node.kill)
+    with mesos.StubMaster({**tcp_state(newest=31002), "recovered_slaves": [mesos.agent(SERVER_B, 1)]}):
+        node.start(NFT)
+        wait_for_ports(node, {31002})
+
+
+@pytest.mark.parametrize("master_state", [
+    {**mesos.state([mesos.agent(SERVER_B, 1)], [mesos.task("other.1", agent=1)]), "recovered_slaves": [mesos.agent(SERVER_A)]},
+    mesos.state([mesos.agent(SERVER_A, used_resources={"cpus": 0.1})])], ids=["recovering", "hidden_tasks"])
+def test_no_timer_adds_a_saved_backend_after_a_crash_slow(node, master_state):
+    deploy_without_saving(node, node.kill)
+    with mesos.StubMaster(master_state):
+        node.start(NFT)
+        assert_kernel_keeps(node, {31001}, AGENT_WAIT)
+
+
 def test_kernel_keeps_its_backends_after_a_crash_and_still_ejects_them(node):
     saved = node.state_directory / "state"
     with contextlib.ExitStack() as stack:
@@ -103,6 +190,7 @@ def test_kernel_keeps_its_backends_after_a_crash_and_still_ejects_them(node):
             assert 31000 not in ports, "the saved backend has returned"
             return ports == expected
 
+        assert_kernel_keeps(node, {31001, 31002}, PEER_WAIT)
         servers[31002].close()
         wait_until(lambda: has_ports({31001}), "the refusing backend is ejected", interval=0.1)
         stack.enter_context(socket.create_server((SERVER_A, 31002), backlog=1024))
