@@ -156,8 +156,10 @@ void check_gossip(const GossipHealth& gossip, HealthReport& report) {
   if (!partition.empty()) {
     report.fail("cut_off", partition, is_disconnected(gossip) ? Gate::closed : Gate::open);
   } else if (!gossip.error.empty()) {
+    // A recent state_age proves nothing here, because the peer that agrees may be stale too.
     report.add("gossip", stale || !gossip.has_state ? Level::bad : Level::warn,
-               "This node cannot synchronize state with the other nodes: " + gossip.error);
+               "This node cannot synchronize state with the other nodes: " + gossip.error,
+               gossip.alive > 1 ? Gate::closed : Gate::open);
   } else if (stale) {
     report.fail("gossip",
                 "This node's state differs from that of the other nodes; restart the daemon to "
@@ -167,12 +169,6 @@ void check_gossip(const GossipHealth& gossip, HealthReport& report) {
   check_cluster_conflict(gossip, report);
   if (std::string step = pending_join_step(gossip); !step.empty()) {
     report.pending.push_back(std::move(step));
-  }
-  if (gossip.held_hosts > 0) {
-    report.warn("hosts_held",
-                plural(gossip.held_hosts, "host", "hosts") +
-                    " failed simultaneously, which suggests a network partition: hold-down keeps "
-                    "the affected backends in service, and connections to them may fail");
   }
   if (partition.empty()) check_down_nodes(gossip, report);
 }

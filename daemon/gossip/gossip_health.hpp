@@ -35,10 +35,9 @@ struct GossipHealth {
   std::size_t alive = 1;  // includes this node
   std::uint16_t port = 0;
   DownNodes::Addresses down = {};
-  bool isolated = false;       // none of several other nodes is reachable
-  bool duplicate_id = false;   // another node has this node's ID
-  std::size_t held_hosts = 0;  // host failures that hold-down ignores
-  std::string error = {};      // GossipModule::error()
+  bool isolated = false;      // none of several other nodes is reachable
+  bool duplicate_id = false;  // another node has this node's ID
+  std::string error = {};     // GossipModule::error()
   std::chrono::nanoseconds state_age{0};
   bool is_publisher = false;
   std::string publisher = {};  // the address of another node that publishes, if one is known

@@ -38,7 +38,6 @@ class GossipModule final : public Module {
     bool publisher_has_no_master = false;
     std::size_t alive = 0;
     std::size_t known = 0;
-    std::size_t held_hosts = 0;  // host failures that hold-down ignores
   };
 
   GossipModule(Runtime& runtime, ClusterState& state);
@@ -141,7 +140,6 @@ class GossipModule final : public Module {
   // These are empty or null without gossip.
   std::optional<Publishers> publishers_;
   prometheus::Gauge* is_publisher_gauge_ = nullptr;
-  prometheus::Gauge* held_hosts_gauge_ = nullptr;
   std::optional<cluster::Participant> participant_;  // empty until listen()
   std::unique_ptr<gossip::Node> node_;               // null until listen()
   /// Expires when the masters must be queried for their leader.

@@ -55,7 +55,6 @@ tests:
       - {series: 'muster_dns_forward_timeouts_total{job="nodes",instance="n1"}', values: '0+1x90'}
       - {series: 'muster_dns_tls_errors_total{job="nodes",instance="n1",cause="closed"}', values: '0+6x90'}
       - {series: 'muster_gossip_members_alive{job="nodes",instance="n1"}', values: '3x20 2x2 3x68'}
-      - {series: 'muster_cluster_held_host_deaths{job="nodes",instance="n1"}', values: '0x90'}
       - {series: 'muster_problem{job="nodes",instance="n2",kind="no_state"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n2",kind="kernel"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n2",kind="left_behind"}', values: '0x20 1 0x20 1 0x48'}
@@ -99,7 +98,6 @@ tests:
       - {series: 'muster_dns_forward_timeouts_total{job="nodes",instance="n2"}', values: '0+1x90'}
       - {series: 'muster_dns_tls_errors_total{job="nodes",instance="n2",cause="closed"}', values: '0+6x90'}
       - {series: 'muster_gossip_members_alive{job="nodes",instance="n2"}', values: '3x20 2x2 3x68'}
-      - {series: 'muster_cluster_held_host_deaths{job="nodes",instance="n2"}', values: '0x90'}
       - {series: 'muster_problem{job="nodes",instance="n3",kind="no_state"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n3",kind="kernel"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n3",kind="left_behind"}', values: '0x20 1 0x20 1 0x48'}
@@ -143,7 +141,6 @@ tests:
       - {series: 'muster_dns_forward_timeouts_total{job="nodes",instance="n3"}', values: '0+1x90'}
       - {series: 'muster_dns_tls_errors_total{job="nodes",instance="n3",cause="closed"}', values: '0+6x90'}
       - {series: 'muster_gossip_members_alive{job="nodes",instance="n3"}', values: '3x20 2x2 3x68'}
-      - {series: 'muster_cluster_held_host_deaths{job="nodes",instance="n3"}', values: '0x90'}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 25m, exp_samples: [{labels: '{}', value: 0}]}
       - {expr: 'count(count_over_time(ALERTS{alertstate="firing"}[90m])) or vector(0)', eval_time: 90m, exp_samples: [{labels: '{}', value: 0}]}
@@ -187,7 +184,6 @@ tests:
       - {series: 'muster_lb_vip_connections_total{job="nodes",instance="n1",vip="tcp/11.0.0.1:80",name="web"}', values: '0+600x90'}
       - {series: 'muster_lb_vip_failed_connections_total{job="nodes",instance="n1",vip="tcp/11.0.0.1:80",name="web"}', values: '0+60x90'}
       - {series: 'muster_gossip_members_alive{job="nodes",instance="n1"}', values: '1x90'}
-      - {series: 'muster_cluster_held_host_deaths{job="nodes",instance="n1"}', values: '4x90'}
       - {series: 'muster_mesos_reconnects_total{job="alone",instance="m2"}', values: '0+2x90'}
       - {series: 'muster_dns_queries_total{job="nodes",instance="n2",zone="marathon.mesos",outcome="servfail"}', values: '0+600x90'}
       - {series: 'muster_dns_forward_questions_total{job="nodes",instance="n2"}', values: '0+60x90'}
@@ -200,7 +196,6 @@ tests:
       - {series: 'muster_lb_vip_connections_total{job="nodes",instance="n2",vip="tcp/11.0.0.1:80",name="web"}', values: '0+600x90'}
       - {series: 'muster_lb_vip_failed_connections_total{job="nodes",instance="n2",vip="tcp/11.0.0.1:80",name="web"}', values: '0+60x90'}
       - {series: 'muster_gossip_members_alive{job="nodes",instance="n2"}', values: '2x90'}
-      - {series: 'muster_cluster_held_host_deaths{job="nodes",instance="n2"}', values: '4x90'}
       - {series: 'muster_problem{job="alone",instance="m1",kind="state_old"}', values: '1x90'}
       - {series: 'muster_problem{job="nodes",instance="n3",kind="state_old"}', values: '0x10 1x80'}
       - {series: 'muster_vip_without_backends{job="nodes",instance="n3",name="shop.marathon:80"}', values: '1x90'}
@@ -209,14 +204,13 @@ tests:
       - {series: 'muster_lb_vip_connections_total{job="nodes",instance="n3",vip="tcp/11.0.0.1:80",name="web"}', values: '0+600x90'}
       - {series: 'muster_lb_vip_failed_connections_total{job="nodes",instance="n3",vip="tcp/11.0.0.1:80",name="web"}', values: '0+60x90'}
       - {series: 'muster_gossip_members_alive{job="nodes",instance="n3"}', values: '3x90'}
-      - {series: 'muster_cluster_held_host_deaths{job="nodes",instance="n3"}', values: '4x90'}
     promql_expr_test:
       - expr: 'count(ALERTS{alertstate="firing"})'
         eval_time: 85m
-        exp_samples: [{labels: '{}', value: 33}]
+        exp_samples: [{labels: '{}', value: 32}]
       - expr: 'count(count by (alertname) (ALERTS{alertstate="firing"}))'
         eval_time: 85m
-        exp_samples: [{labels: '{}', value: 33}]
+        exp_samples: [{labels: '{}', value: 32}]
     # promtool compares annotations in full. These two alerts are the only ones whose wording is tested.
     alert_rule_test:
       - {eval_time: 29m, alertname: MusterNodeLimit, exp_alerts: []}

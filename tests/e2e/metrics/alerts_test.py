@@ -195,7 +195,7 @@ MANUAL_FAULTS = {
         "MusterNodesDisagree", "all",
         on_upper_half(lambda node: shell(node, drop(f"{FROM_LOWER_HALF} th dport 61420", f"{FROM_LOWER_HALF} th sport 61420"))),
         on_upper_half(lambda node: shell(node, STOP_DROPPING))),
-    "many_dead_hosts": Fault("MusterHostDeathsHeld", "all", disconnect_upper_half, on_upper_half(lambda node: dev("heal", node))),
+    "many_dead_hosts": Fault("MusterManyDown", "all", disconnect_upper_half, on_upper_half(lambda node: dev("heal", node))),
 }
 FAULTS = DEFAULT_FAULTS | (MANUAL_FAULTS if os.environ.get("MUSTER_ALERTS_MANUAL_FAULTS") == "1" else {})
 
@@ -309,8 +309,6 @@ def test_alerts_clear_after_the_faults_and_no_other_alert_fires(cluster, fault_p
     wait_until(lambda: cluster.firing().keys() <= LINGERING_ALERTS, "the alerts clear", detail=cluster.firing,
                timeout=ALERT_TIMEOUT, interval=POLL_SECONDS)
     expected = {fault.alert for fault in selected_faults.values()} | LINGERING_ALERTS
-    if "MusterHostDeathsHeld" in expected:  # Prometheus cannot reach the dead hosts either
-        expected.add("MusterManyDown")
     if "MusterIsolated" in expected and not REAL_TIME:  # the daemon reports its isolation as late as the shortened rule fires
         expected.add("MusterNodesDisagree")
     if "MusterVipWithoutBackends" in expected:  # the app of that VIP has failed, too

@@ -208,7 +208,6 @@ TEST_CASE("each problem kind is reported with its cause") {
        "gossip",
        Level::bad,
        {"10.0.0.3"}},
-      {[](Inputs& p) { p.gossip->held_hosts = 4; }, "hosts_held", Level::warn, {"4 "}},
       {[](Inputs& p) { p.gossip->publisher_has_no_master = true; },
        "state_old",
        Level::warn,
