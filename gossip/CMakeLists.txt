@@ -17,9 +17,9 @@ find_package(prometheus-cpp REQUIRED)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 muster_library(gossip::io
   HEADERS io/node.hpp io/node_impl.hpp io/node_metrics.hpp io/node_stats.hpp io/seal.hpp io/sign.hpp
-    io/problem_reporter.hpp io/seed_resolver.hpp io/work_queue.hpp
+    io/datagram_port.hpp io/problem_reporter.hpp io/seed_resolver.hpp io/work_queue.hpp
     io/stream.hpp
   SOURCES io/node.cpp io/node_metrics.cpp io/seal.cpp
-    io/problem_reporter.cpp io/seed_resolver.cpp io/work_queue.cpp
+    io/datagram_port.cpp io/problem_reporter.cpp io/seed_resolver.cpp io/work_queue.cpp
     io/sign.cpp io/stream.cpp
   DEPENDS muster::gossip::core muster::base::io PkgConfig::SODIUM muster::metrics::instruments)

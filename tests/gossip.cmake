@@ -11,7 +11,7 @@ muster_test(gossip_sign_test LABEL unit
   SOURCES unit/gossip/sign_test.cpp sim/signed_sim_test.cpp
   DEPENDS muster_gossip_sim muster::gossip::io)
 muster_test(gossip_node_test LABEL unit THREADS
-  SOURCES unit/gossip/node_test.cpp
+  SOURCES unit/gossip/datagram_port_test.cpp unit/gossip/node_test.cpp
   DEPENDS muster::gossip::io muster_test_netns)
 muster_test(gossip_sim_test LABEL sim
   SOURCES sim/identity_sim_test.cpp sim/membership_sim_test.cpp sim/partition_recovery_sim_test.cpp sim/questions_sim_test.cpp sim/shards_sim_test.cpp sim/traps_sim_test.cpp
@@ -22,6 +22,7 @@ muster_fuzzer(gossip_link_fuzz muster_gossip_sim)
 
 muster_pytest("gossip: node failures, publisher takeovers and a node with the wrong key" e2e/cluster/gossip_test.py TIMEOUT 500)
 muster_pytest("gossip: cloned nodes, unset addresses, absent nodes and closed ports" e2e/cluster/identity_test.py TIMEOUT 500)
+muster_pytest("gossip: a lost zone, a distant host, a narrow path and two stale nodes" e2e/cluster/zones_test.py TIMEOUT 500)
 
 # Built on demand and not run by CTest, because it takes minutes with 1,000 nodes.
 add_executable(gossip_sim_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/gossip_sim_bench.cpp)

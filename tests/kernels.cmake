@@ -23,15 +23,16 @@ muster_pytest("kernels: every feature carries traffic on this machine's kernel" 
 
 # In CI. Linux 5.10 has the most features as modules.
 muster_vm_test("every feature carries traffic, and missing features are named" debian11 vm
-  "${pytest} vm/missing_features_test.py e2e/daemon/every_feature_test.py e2e/policy/policy_test.py::test_container_on_dockers_bridge_keeps_its_rules_while_its_link_exists && ${scenarios} '-tc=*follow*Docker*,refused*connections*are*counted*,*used*VIPs*,conntrack*is*listed*,*lost*notification*'")
+  "${pytest} vm/missing_features_test.py e2e/daemon/every_feature_test.py e2e/policy/policy_test.py::test_container_on_dockers_bridge_keeps_its_rules_while_its_link_exists && ${scenarios} '-tc=*follow*Docker*,refused*connections*are*counted*,*used*VIPs*,conntrack*is*listed*,*lost*notification*,least_connections:*new*,least_connections:*the*rules*'")
 foreach(kernel debian12 debian13)
   muster_vm_test("every feature carries traffic" ${kernel} vm "${pytest} e2e/daemon/every_feature_test.py")
 endforeach()
 
 # The main scenarios, and every scenario that needs IPVS.
-set(main_scenarios "*contract*,a*forwarded*and*a*local*,what*has*no*backend*,refused*connections*are*counted*,udp*and*IPv6*")
+set(main_scenarios "*contract*,a*forwarded*and*a*local*,what*has*no*backend*,refused*connections*are*counted*,udp*and*IPv6*,least_connections:*new*,canary:*three*")
 set(ipvs_scenarios "*ipvs*,*IPVS*,from*one*driver*,auto*takes*,what*the*kernel*refuses*,the*preflight*")
 muster_vm_test("ipvs, main scenarios" debian12 vm "${ipvs} MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},${ipvs_scenarios}'")
+muster_vm_test("ipvs, a lost zone" debian12 "vm;long" "${ipvs} ${pytest} e2e/cluster/zones_test.py -k reachable")
 muster_vm_test("ipvs with ipset and iptables, main scenarios" debian12 vm
   "${ipvs_iptables} MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},iptables*guard*'" -x nf_tables)
 muster_vm_test("ipvs, outside clients reach announced VIPs" debian12 vm "${ipvs} ${pytest} e2e/routing/lb_outside_test.py")

@@ -12,6 +12,10 @@ constexpr std::size_t kMaxDistrusted = 1024;
 constexpr std::size_t kEntriesPerDatagram = 44;  // of 25 bytes each
 constexpr std::size_t kMaxEntryDatagrams = 8;
 constexpr std::size_t kMaxShardEntries = 64;
+/// With all headers, this fits IPv6's minimum MTU of 1,280 bytes, which kMaxPayload exceeds.
+constexpr std::size_t kMaxRepairPayload = 1'170;
+/// With all headers, an item of this size fits the 576 bytes that every IPv4 host must accept.
+constexpr std::size_t kSmallItemBytes = 490;
 
 }  // namespace
 
@@ -148,12 +152,13 @@ void AntiEntropy::send_want(const Endpoint& peer, Want want) {
   while (!want.shards.empty() || !want.members.empty()) {
     Want part;
     std::size_t bytes = 0;
-    while (!want.members.empty() && bytes + 16 < kMaxPayload) {
+    while (!want.members.empty() && bytes + 16 < kMaxRepairPayload) {
       part.members.push_back(want.members.back());
       want.members.pop_back();
       bytes += 16;
     }
-    while (!want.shards.empty() && bytes + want.shards.back().shard.size() + 12 < kMaxPayload) {
+    while (!want.shards.empty() &&
+           bytes + want.shards.back().shard.size() + 12 < kMaxRepairPayload) {
       bytes += want.shards.back().shard.size() + 12;
       part.shards.push_back(std::move(want.shards.back()));
       want.shards.pop_back();
@@ -181,7 +186,7 @@ void AntiEntropy::send_members(const Endpoint& peer, const std::vector<NodeUid>&
     const auto* entry = context_.members.find(uid);
     if (entry == nullptr) continue;
     items.push_back(encode_item(MemberRecord{entry->head(), entry->profile}));
-    if (bytes + items.back().size() + 4 > kMaxPayload || batch.size() >= kMaxItems) flush();
+    if (bytes + items.back().size() + 4 > kMaxRepairPayload || batch.size() >= kMaxItems) flush();
     batch.emplace_back(items.back());
     bytes += items.back().size();
   }
@@ -189,6 +194,7 @@ void AntiEntropy::send_members(const Endpoint& peer, const std::vector<NodeUid>&
 }
 
 /// Sends a delta if it fits in a datagram. Otherwise announces the shard, for a download.
+/// A large delta is announced too, because the path may drop it every time.
 void AntiEntropy::send_shard(const Endpoint& peer, const std::string& id,
                              std::uint64_t peer_content) {
   const auto* shard = context_.shards.find(id);
@@ -196,12 +202,12 @@ void AntiEntropy::send_shard(const Endpoint& peer, const std::string& id,
   const auto delta = context_.shards.since(id, peer_content);
   const auto item =
       delta && delta->ops.size() <= kMaxDeltaOps ? encode_item(*delta) : std::vector<std::byte>{};
-  if (item.empty() || item.size() + 4 > kMaxPayload) {
-    context_.out.send(peer, Items{{Item{ShardAnnounce{id, shard->head}}}});
-    return;
+  if (!item.empty() && item.size() + 4 <= kMaxPayload) {
+    const std::span<const std::byte> bytes{item};
+    context_.out.messages.push_back({peer, join_items({&bytes, 1})});
+    if (item.size() <= kSmallItemBytes) return;
   }
-  const std::span<const std::byte> bytes{item};
-  context_.out.messages.push_back({peer, join_items({&bytes, 1})});
+  context_.out.send(peer, Items{{Item{ShardAnnounce{id, shard->head}}}});
 }
 
 }  // namespace muster::gossip

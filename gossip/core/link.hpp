@@ -20,7 +20,8 @@ inline constexpr std::uint8_t kProtocolVersion = 1;
 inline constexpr std::size_t kMaxPeers = 20'000;
 inline constexpr std::size_t kMaxQueued = 32;  // messages waiting for one handshake
 inline constexpr std::size_t kMaxClusterName = 64;
-inline constexpr std::size_t kMaxDatagram = 1452;  // an Ethernet frame of IPv6 and UDP
+inline constexpr std::size_t kMaxDatagram = 1452;   // an Ethernet frame of IPv6 and UDP
+inline constexpr std::size_t kDataHeaderBytes = 3;  // the frame type and the counter
 
 /// Authenticated encryption under the cluster's key ring. The shell has libsodium's; tests have
 /// one that only counts octets. A box carries its key's id and a random nonce.

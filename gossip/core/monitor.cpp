@@ -12,6 +12,9 @@ constexpr unsigned kRelayedProbes = 2;
 // is silent. At 30 % loss a probe and its answer come through half the time.
 constexpr Duration kHostProbe{1'000};
 constexpr Duration kHostProbeAgain{200};
+/// The host is first probed this long before the verification, so that a response from up to 240 ms
+/// away precedes the alert. Three heartbeats are missing by then.
+constexpr Duration kHostProbeLead{120};
 constexpr unsigned kHostSilent = 5;
 constexpr unsigned kHostAlertsTogether = 10;
 
@@ -79,7 +82,7 @@ void Monitor::on_host_probe(const NodeUid& uid, TimePoint now) {
     host->second.answered = true;
   }
   const auto subject = subjects_.find(uid);
-  if (subject == subjects_.end() || subject->second.phase == Phase::listening) return;
+  if (subject == subjects_.end() || !subject->second.host_probed) return;
   subject->second.host_answers = true;
 }
 
@@ -99,7 +102,7 @@ void Monitor::on_heartbeat(const NodeUid& from, TimePoint now) {
   }
   if (subject->second.subscribed) return;
   subject->second.subscribed = true;
-  subject->second.next_subscribe = now + timing_.renew;
+  subject->second.next_subscribe = align_to_heartbeat(now + timing_.renew);
 }
 
 void Monitor::on_life(const NodeUid& uid, TimePoint now) {
@@ -109,11 +112,11 @@ void Monitor::on_life(const NodeUid& uid, TimePoint now) {
 }
 
 void Monitor::alive_again(const NodeUid& uid, Subject& subject, TimePoint now) {
-  subject.heard = now;
+  subject.heard = std::max(subject.heard, now);
+  subject.host_probed = subject.host_answers = false;
   if (subject.phase == Phase::listening) return;
   subject.phase = Phase::listening;
   subject.alerts = 0;
-  subject.host_answers = false;
   silent_since_.erase(uid);
   // Alive but not beating: it may have lost the subscription.
   subject.next_subscribe = now;
@@ -144,7 +147,7 @@ void Monitor::forgive(TimePoint now) {
     subject.phase = Phase::listening;
     subject.heard = std::max(subject.heard, now);
     subject.alerts = 0;
-    subject.host_answers = false;
+    subject.host_probed = subject.host_answers = false;
   }
   for (auto& [uid, host] : hosts_) host.listen_anew(now);
   silent_since_.clear();
@@ -201,6 +204,13 @@ void Monitor::beat(std::uint32_t root, TimePoint now, Outbox& out) {
   if (next_heartbeat_ <= now) next_heartbeat_ = now + timing_.heartbeat;
 }
 
+void Monitor::probe_host(const NodeUid& uid, Subject& subject, Outbox& out) {
+  subject.host_probed = true;
+  const auto* entry = table_.find(uid);
+  if (entry == nullptr) return;
+  for (const Endpoint& way : table_.agent_ways(*entry)) out.host_probes.push_back({uid, way});
+}
+
 void Monitor::verify(const NodeUid& uid, Subject& subject, TimePoint now, Outbox& out) {
   const auto* entry = table_.find(uid);
   if (entry == nullptr) return;
@@ -209,9 +219,8 @@ void Monitor::verify(const NodeUid& uid, Subject& subject, TimePoint now, Outbox
     subject.verify_since = now;
     subject.probes = 0;
     subject.nonce = static_cast<std::uint32_t>(rng_.next());
-    subject.host_answers = false;
     ++bursts_;
-    for (const Endpoint& way : table_.agent_ways(*entry)) out.host_probes.push_back({uid, way});
+    if (!subject.host_answers) probe_host(uid, subject, out);
   }
   while (subject.probes < kProbes &&
          now >= subject.verify_since + subject.probes * timing_.probe_gap) {
@@ -264,15 +273,18 @@ void Monitor::step(const NodeUid& uid, Subject& subject, TimePoint now, Outbox& 
   if (now >= subject.next_subscribe) {
     if (const auto* entry = table_.find(uid)) out.send(entry->endpoint(), Subscribe{uid});
     const Duration jitter{rng_.below(1000)};
-    subject.next_subscribe =
-        now + (subject.subscribed ? timing_.renew + jitter : timing_.resubscribe);
+    subject.next_subscribe = subject.subscribed ? align_to_heartbeat(now + timing_.renew + jitter)
+                                                : now + timing_.resubscribe;
     // Silent for long: one a second still brings it back.
     if (subject.phase == Phase::silent) subject.next_subscribe = now + Duration{1000};
   }
   switch (subject.phase) {
     case Phase::listening:
-      if (now - subject.heard < timing_.silence || now < quiet_until_) break;
-      verify(uid, subject, now, out);
+      if (now - subject.heard >= timing_.silence && now >= quiet_until_) {
+        verify(uid, subject, now, out);
+      } else if (!subject.host_probed && now - subject.heard >= timing_.silence - kHostProbeLead) {
+        probe_host(uid, subject, out);
+      }
       break;
     case Phase::verifying:
       verify(uid, subject, now, out);
@@ -346,6 +358,7 @@ TimePoint Monitor::due(const Subject& subject) const {
   TimePoint at = subject.next_subscribe;
   switch (subject.phase) {
     case Phase::listening:
+      if (!subject.host_probed) at = std::min(at, subject.heard + timing_.silence - kHostProbeLead);
       return std::min(at, std::max(subject.heard + timing_.silence, quiet_until_));
     case Phase::verifying:
       at = std::min(at, subject.verify_since + timing_.verify);
@@ -357,6 +370,11 @@ TimePoint Monitor::due(const Subject& subject) const {
       return std::min(at, subject.next_alert);
   }
   return at;
+}
+
+TimePoint Monitor::align_to_heartbeat(TimePoint time) const noexcept {
+  const TimePoint aligned = time + (next_heartbeat_ - time) % timing_.heartbeat;
+  return aligned < time ? aligned + timing_.heartbeat : aligned;
 }
 
 TimePoint Monitor::next_deadline() const {

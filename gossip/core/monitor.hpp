@@ -54,6 +54,8 @@ class Monitor {
   void beat(std::uint32_t root, TimePoint now, Outbox&);
   TimePoint next_deadline() const;
   TimePoint next_heartbeat() const noexcept { return next_heartbeat_; }
+  /// Rounds up to the time of a heartbeat, so that routine work needs no separate wakeup.
+  TimePoint align_to_heartbeat(TimePoint time) const noexcept;
 
   /// Alive and not found silent by this node: worth sending news to.
   const std::vector<NodeUid>& neighbours() const noexcept { return neighbours_; }
@@ -88,7 +90,8 @@ class Monitor {
     std::uint32_t nonce = 0;
     unsigned probes = 0;
     TimePoint next_subscribe{};
-    bool subscribed = false;  // heard since the last change of either side
+    bool host_probed = false;  // during the current silence
+    bool subscribed = false;   // heard since the last change of either side
   };
   /// A host whose daemon has stopped. It is probed with each alert, and while there is none to
   /// raise.
@@ -114,6 +117,7 @@ class Monitor {
 
   void choose_subjects(TimePoint now, Outbox&);
   void step(const NodeUid&, Subject&, TimePoint now, Outbox&, std::vector<Alert>&);
+  void probe_host(const NodeUid&, Subject&, Outbox&);
   void verify(const NodeUid&, Subject&, TimePoint now, Outbox&);
   void watch(const NodeUid&, Host&, TimePoint now, Outbox&, std::vector<Alert>&);
   void raise(const NodeUid&, Accused&, TimePoint now, std::vector<Alert>&);

@@ -60,6 +60,7 @@ std::vector<Endpoint> SeedResolver::endpoints() const {
 }
 
 asio::awaitable<void> SeedResolver::run() {
+  if (names_.empty()) co_return;
   for (;;) {
     for (const HostPort& name : names_) {
       co_await hosts_.refresh(name.host, kLookupTimeout);
@@ -71,7 +72,7 @@ asio::awaitable<void> SeedResolver::run() {
     for (;;) {
       const Duration interval =
           callbacks_.is_joined() ? kLookupIntervalJoined : kLookupIntervalAlone;
-      if (!names_.empty() && Clock::now() >= finished + interval) break;
+      if (Clock::now() >= finished + interval) break;
       ErrorCode error;
       timer_.expires_after(Duration{1'000});
       co_await timer_.async_wait(asio::redirect_error(asio::use_awaitable, error));

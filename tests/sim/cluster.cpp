@@ -7,6 +7,7 @@
 namespace muster::gossip::sim {
 namespace {
 
+constexpr std::size_t kHeartbeatBytes = 49;
 constexpr std::size_t kSocketBuffer = 4 * 1024 * 1024;
 constexpr std::size_t kIpUdp = 28;
 constexpr std::uint32_t kMaxWakes = 1'000;
@@ -234,6 +235,7 @@ void Cluster::transmit(Index from, const Datagram& datagram) {
   ++node.packets;
   node.bytes += datagram.bytes.size() + kIpUdp;
   largest_datagram_ = std::max(largest_datagram_, datagram.bytes.size());
+  if (datagram.bytes.size() > network_.max_datagram) return;
   const auto owner = owners_.find(datagram.to);
   const Endpoint* const source = this->source(from, datagram.to);
   if (owner == owners_.end() || source == nullptr) return;
@@ -408,15 +410,21 @@ void Cluster::handle(Body& body) {
   if (now_ < node.paused_until && body.what != What::wake) {
     if (body.what == What::datagram) {
       std::size_t held = 0;
-      for (const auto& waiting : node.socket) held += waiting.second.size() + 700;  // skb overhead
+      for (const auto& waiting : node.socket) held += waiting.bytes.size() + 700;  // skb overhead
       if (node.socket.size() < kSocketBuffer / 800 && held < kSocketBuffer) {
-        node.socket.emplace_back(*body.from, std::move(body.bytes));
+        node.socket.push_back({*body.from, std::move(body.bytes), now_});
       }
     } else {
       schedule(node.paused_until, body);
     }
     return;
   }
+  const auto drain = [&] {
+    for (const auto& [from, bytes, arrived] : node.socket) {
+      node.core->on_datagram(from, bytes, now_, fx, now_ - arrived);
+    }
+    node.socket.clear();
+  };
   switch (body.what) {
     case What::wake: {
       if (node.wake != now_) return;
@@ -426,15 +434,15 @@ void Cluster::handle(Body& body) {
       if (node.wakes > kMaxWakes) throw std::logic_error{"a node is due again and again"};
       if (now_ < node.paused_until) break;
       // Drain before judging timers.
-      for (auto& [from, bytes] : std::exchange(node.socket, {})) {
-        node.core->on_datagram(from, bytes, now_, fx);
-      }
+      drain();
       if (node.core->next_deadline() <= now_) node.core->on_timer(now_, fx);
       break;
     }
     case What::datagram:
       // Bytes for another process at this address are not told apart by the network.
-      node.core->on_datagram(*body.from, body.bytes, now_, fx);
+      node.socket.push_back({*body.from, std::move(body.bytes), now_});
+      if (node.socket.back().bytes.size() == kHeartbeatBytes) return;  // as in DatagramPort
+      drain();
       break;
     case What::host_probe:
       node.core->on_host_probe(body.uid, body.accepted, now_, fx);

@@ -42,6 +42,7 @@ struct NetworkOptions {
   std::chrono::microseconds delay_max{850};
   std::uint32_t late_percent = 0;  // of datagrams, delayed tenfold: reordering
   double stream_bytes_per_second = 100e6;
+  std::size_t max_datagram = kMaxDatagram;  // larger UDP payloads are dropped
 };
 
 /// Whole clusters on virtual time, in one thread. All randomness comes from the seed: one seed is
@@ -49,6 +50,11 @@ struct NetworkOptions {
 class Cluster {
  public:
   using Index = std::size_t;
+  struct QueuedDatagram {
+    Endpoint from;
+    std::vector<std::byte> bytes;
+    TimePoint arrived;
+  };
   struct Node {
     Node(const Endpoint& gossip, const Endpoint& mesos) : at{gossip}, agent{mesos} {}
     Endpoint at;
@@ -76,10 +82,10 @@ class Cluster {
     std::map<std::string, std::map<std::string, std::vector<std::byte>>> replica;  // from Effects
     std::vector<Asker::Outcome> outcomes;
     TimePoint wake = TimePoint::max();
-    TimePoint woken;          // last
-    std::uint32_t wakes = 0;  // at that very moment, after the first
-    std::uint32_t life = 0;   // of the process: events for an earlier one are void
-    std::vector<std::pair<Endpoint, std::vector<std::byte>>> socket;  // while paused
+    TimePoint woken;                     // last
+    std::uint32_t wakes = 0;             // at that very moment, after the first
+    std::uint32_t life = 0;              // of the process: events for an earlier one are void
+    std::vector<QueuedDatagram> socket;  // heartbeats, and while paused, all datagrams
     bool running() const noexcept { return core != nullptr; }
     void keep(const RecordWrite&);  // in its replica
   };
