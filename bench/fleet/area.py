@@ -3,6 +3,7 @@
 Each cluster is measured once in each scenario: idle, during a rolling restart of 20 tasks, through a master failover, and with 20 apps
 that crash every 15 seconds. Clients on all nodes call a VIP throughout. The busiest node is the one with the highest value of a figure.
 No node joins during a measurement. 100 daemons need two whole cores, so the machine must be otherwise idle (see scheduling.py).
+MUSTER_REALTIME=0 keeps the default scheduler.
 """
 import dataclasses
 import statistics

@@ -2,6 +2,7 @@
 import collections
 import contextlib
 import json
+import os
 import re
 import time
 from collections.abc import Callable, Iterator
@@ -22,11 +23,11 @@ class Fleet:
     def __init__(self, bench: Any, cluster: Cluster) -> None:
         self._bench, self.cluster = bench, cluster
         pids = {node: entry["pid"] for node, entry in zip(cluster.nodes, cluster.listing()["nodes"])}
-        if can_schedule_round_robin():
+        if os.environ.get("MUSTER_REALTIME") != "0" and can_schedule_round_robin():
             for pid in pids.values():
                 schedule_round_robin(pid)
         else:
-            bench.note("real-time scheduling is not available, so a small machine may declare live nodes dead")
+            bench.note("real-time scheduling is off or not available, so a small machine may declare live nodes dead")
         self._meter = Meter(pids)
         self.clients = Clients({node: Namespace(f"/proc/{pid}/ns/net") for node, pid in pids.items()})
 

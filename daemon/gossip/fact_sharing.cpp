@@ -11,6 +11,7 @@
 #include "base/gossip_tags.hpp"
 #include "base/io/periodic.hpp"
 #include "base/io/task_group.hpp"
+#include "base/io/token.hpp"
 #include "base/io/worker.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 
@@ -159,12 +160,15 @@ void FactSharing::update_sources(std::span<const Member> members, bool has_other
     sources_[member.id].tag = *tag;
   }
   for (const auto& entry : former) records_.replace(entry.first, {}, now);
+  if (!sources_.empty()) sources_added_.cancel();
 }
 
 // ---- Queries ----
 
 /// A source keeps its facts if it does not respond.
 asio::awaitable<void> FactSharing::fetch() {
+  // This wait has no timeout, because most clusters never have a source.
+  if (sources_.empty()) co_await sources_added_.async_wait(kToken);
   ClusterQueries::Query query{.topic = kFactsTopic, .argument = "shared"};
   std::map<NodeId, std::string> tags;  // a response is at least as new as these
   for (auto& [node, source] : sources_) {

@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include <boost/asio/steady_timer.hpp>
+
 #include "base/io/log_once.hpp"
 #include "daemon/gossip/cluster_query.hpp"
 #include "daemon/gossip/fact_records.hpp"
@@ -71,7 +73,8 @@ class FactSharing final : private ShardOwner {
   FactRecords records_;
   std::map<NodeId, Peer> peers_;
   std::map<NodeId, Source> sources_;
-  std::uint64_t revision_ = 0;  // of this node's facts
+  asio::steady_timer sources_added_{runtime_.context, TimePoint::max()};  // signals by cancel()
+  std::uint64_t revision_ = 0;                                            // of this node's facts
   bool has_facts_ = false;
   bool may_write_ = false;
   bool is_relay_ = false;

@@ -9,6 +9,7 @@
 #include <boost/asio/this_coro.hpp>
 
 #include "base/io/local_addresses.hpp"
+#include "base/io/periodic.hpp"
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
 #include "base/task_identity.hpp"
@@ -119,7 +120,7 @@ boost::asio::awaitable<void> ConnectionResets::run() {
       due = std::min(due, Clock::now() + kFirstResetDelay * (1U << sweeps_done_));
     }
     read_singles();
-    timer_.expires_at(std::min(due, Clock::now() + kSinglesInterval));
+    timer_.expires_at(std::min(due, coalesced_deadline(kSinglesInterval)));
     const auto [error] = co_await timer_.async_wait(kToken);
     if (error || Clock::now() < due) continue;
     due = TimePoint::max();

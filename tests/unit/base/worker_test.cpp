@@ -70,6 +70,17 @@ TEST_CASE("a hanging job does not block shutdown, and may outlive the caller's e
   CHECK(result == 0);
 }
 
+TEST_CASE("long delays share their deadlines, and short ones stay exact") {
+  const TimePoint start = Clock::now();
+  const TimePoint deadline = coalesced_deadline(1s);
+  CHECK(deadline >= start + 750ms);
+  CHECK(deadline <= Clock::now() + 1250ms);
+  CHECK((coalesced_deadline(5100ms) - deadline) % 500ms == 0ms);
+  const TimePoint exact = coalesced_deadline(100ms);
+  CHECK(exact >= start + 100ms);
+  CHECK(exact <= Clock::now() + 100ms);
+}
+
 TEST_CASE("every repeats synchronous and asynchronous work until it is cancelled") {
   asio::io_context context;
   asio::thread_pool pool{1};
