@@ -21,17 +21,17 @@ SOURCE = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(SOURCE / "tests"))
 from testkit import LIMIT, cluster  # noqa: E402
 from testkit.debug_cluster import DebugCluster  # noqa: E402
-from testkit.netns import Namespace  # noqa: E402
 from testkit.waiting import seconds_until  # noqa: E402
+from testkit.wan import switch_of  # noqa: E402
 
 NODES = 4
 BACKENDS = 6
 NAME = "web.marathon.l4lb.thisdcos.directory"
 # A sanitizer's report, or the end that MUSTER_ASSERT makes.
-REPORTS = re.compile(r"ERROR: \w+Sanitizer|runtime error:|assertion failed|terminate called", re.I)
+REPORTS = re.compile(r"ERROR: \w+Sanitizer|runtime error:|assertion failed|terminate called|an unexpected exception", re.I)
 # Where a row puts a file of this name, it is sourced before the daemon: it may set $muster.
 WRAPPER = """#!/bin/sh
-muster={muster}
+muster='{muster}'
 [ ! -f /run/muster-dev/before ] || . /run/muster-dev/before
 exec $through "$muster" "$@"
 """
@@ -244,11 +244,7 @@ class Room(DebugCluster):
     @functools.cached_property
     def switch(self):
         """The network namespace of the cluster's switch, in which the daemons' parent process runs."""
-        pid = next(node["pid"] for node in self.ps()["nodes"] if node["pid"])
-        parent = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1]
-        if os.path.samefile(f"/proc/{parent}/ns/net", "/proc/self/ns/net"):
-            raise RuntimeError("cannot find the network namespace of the cluster's switch")
-        return Namespace(f"/proc/{parent}/ns/net")
+        return switch_of(next(node["pid"] for node in self.ps()["nodes"] if node["pid"]))
 
     @contextlib.contextmanager
     def switch_dropping(self, match):

@@ -39,6 +39,39 @@ TEST_CASE("an address VIP takes the backends of its own family") {
   CHECK(table.desired(tcp("10.1.2.3:80"))->name == "10.1.2.3:80");
 }
 
+TEST_CASE("locality prefers the zone, then the region, and then uses all other backends") {
+  for (const std::string provider : {"", "aws/"}) {
+    VipLabel label = literal("10.1.2.3", 80);
+    label.policy.locality = VipPolicy::Locality::zone;
+    const std::vector<std::string> zones{provider + "eu/" + provider + "a",
+                                         provider + "eu/" + provider + "b",
+                                         provider + "us/" + provider + "a", ""};
+    VipTable table;
+    table.set_node({ip("192.168.1.1")});
+    ClusterDelta delta = tasks({});
+    delta.agents.push_back(
+        added(Agent{AgentId{"client"}, "client", {ip("192.168.1.1")}, {}, zones[0]}));
+    for (std::size_t i = 0; i < zones.size(); ++i) {
+      Task backend =
+          task(std::to_string(i), {label}, {"192.168.0." + std::to_string(i + 1) + ":80"});
+      backend.agent_zone = zones[i];
+      delta.tasks.push_back(added(backend));
+    }
+    const auto in_use = [&] {
+      std::vector<bool> used;
+      for (const Backend& backend : backends_of(table, tcp("10.1.2.3:80")))
+        used.push_back(backend.weight > 0);
+      return used;
+    };
+    table.apply(delta);
+    CHECK(in_use() == std::vector{true, false, false, false});
+    table.apply(tasks({removed(*delta.tasks[0].after)}));
+    CHECK(in_use() == std::vector{true, false, false});
+    table.apply(tasks({removed(*delta.tasks[1].after)}));
+    CHECK(in_use() == std::vector{true, true});
+  }
+}
+
 TEST_CASE("a backend at a published port of this node is served at its container") {
   VipTable table;
   const Vip vip = tcp("10.1.2.3:80");
