@@ -1292,7 +1292,7 @@ components:
           description: Number of known nodes in any status.
           type: integer
         held_host_deaths:
-          description: Number of failed hosts whose backends stay in service because of hold-down.
+          description: Deprecated; always 0.
           type: integer
         never_publishes:
           description: Reason why this node cannot become the publisher although it is configured as an observer, or empty.
@@ -1521,7 +1521,13 @@ components:
         policy:
           description: Load balancing policy; with `random`, the ipvs driver uses `lb.ipvs_scheduler`.
           type: string
-          enum: [random, round_robin, source_hash]
+          enum: [random, round_robin, source_hash, least_connections]
+        policy_note:
+          description: Present if this node cannot use the requested algorithm; says why.
+          type: string
+        canary_percent:
+          description: Share of the canary; 0 if there is only a standby. Present only if a task has a canary label.
+          type: integer
         affinity_seconds:
           description: Session affinity timeout; 0 if affinity is off.
           type: integer
@@ -1564,7 +1570,7 @@ components:
           description: True during slow start.
           type: boolean
         standby:
-          description: True if the backend is usable but the locality policy prefers nearer backends.
+          description: True if the backend is usable but the locality policy or a canary label prefers other backends.
           type: boolean
         pending:
           description: True until the kernel is updated; the backend is being added if its weight is 0, and removed otherwise.
@@ -1578,6 +1584,12 @@ components:
         host_endpoint:
           description: The published port that the task declares. Present only if this node sends clients directly to the container behind it.
           type: string
+        share:
+          description: The backend's current share of this node's new connections, from 0 to 1. With the ipvs driver, its relative weight.
+          type: number
+        open_connections:
+          description: The open connections that `least_connections` counts for a backend in use. With the ipvs driver, lists of over 64 VIPs omit it.
+          type: integer
 
     VipChanges:
       description: Incremental update of the VIP list.
@@ -1634,7 +1646,13 @@ components:
         policy:
           description: Load balancing policy.
           type: string
-          enum: [random, round_robin, source_hash]
+          enum: [random, round_robin, source_hash, least_connections]
+        policy_note:
+          description: Present if this node cannot use the requested algorithm; says why.
+          type: string
+        canary_percent:
+          description: Share of the canary; 0 if there is only a standby. Present only if a task has a canary label.
+          type: integer
         affinity_seconds:
           description: Session affinity timeout; 0 if affinity is off.
           type: integer
@@ -1666,7 +1684,7 @@ components:
                 description: True during slow start.
                 type: boolean
               standby:
-                description: True if the locality policy prefers nearer backends.
+                description: True if the locality policy or a canary label prefers other backends.
                 type: boolean
               pending:
                 description: True until the kernel is updated.
@@ -1852,6 +1870,12 @@ components:
         probe:
           description: "`accepts connections`, `refuses connections` or `does not respond`; empty if the backend was not probed."
           type: string
+        share:
+          description: The backend's current share of this node's new connections, from 0 to 1. With the ipvs driver, its relative weight.
+          type: number
+        open_connections:
+          description: The open connections that `least_connections` counts for a backend in use. With the ipvs driver, lists of over 64 VIPs omit it.
+          type: integer
 
     VipReport:
       description: The diagnosis of one address of a VIP.
@@ -1877,6 +1901,12 @@ components:
         policy:
           description: Load balancing policy in label syntax.
           type: string
+        policy_note:
+          description: Present if this node cannot use the requested algorithm; says why.
+          type: string
+        canary_percent:
+          description: Share of the canary; 0 if there is only a standby. Present only if a task has a canary label.
+          type: integer
         backends:
           description: Backends and other tasks.
           type: array
