@@ -18,11 +18,13 @@ struct Backend {
   bool pending = false;
   std::string state = {};  // see BackendState
   bool last_resort = false;
-  Omittable<std::string> host_endpoint = {};  // the published port of a local container
+  Omittable<std::string> host_endpoint = {};       // the published port of a local container
+  double share = 0;                                // of this node's new connections, from 0 to 1
+  Omittable<std::uint64_t> open_connections = {};  // only with least_connections
 };
 BOOST_DESCRIBE_STRUCT(Backend, (),
                       (ip, port, endpoint, weight, connections, ejected, starting, standby, pending,
-                       state, last_resort, host_endpoint))
+                       state, last_resort, host_endpoint, share, open_connections))
 
 /// Extends the format of dcos-net, which has `vip`, `protocol`, and `backend` with `ip` and `port`.
 struct Vip {
@@ -35,10 +37,12 @@ struct Vip {
   std::string policy;
   std::uint64_t affinity_seconds = 0;
   Omittable<bool> planned = {};  // load balancing is disabled, and this is a dry run
+  Omittable<std::uint64_t> canary_percent = {};
+  Omittable<std::string> policy_note = {};  // why `policy` is not the requested one
 };
 BOOST_DESCRIBE_STRUCT(Vip, (),
                       (vip, protocol, address, connections, quarantined, backend, policy,
-                       affinity_seconds, planned))
+                       affinity_seconds, planned, canary_percent, policy_note))
 
 /// `/v1/vips`
 using Vips = std::vector<Vip>;

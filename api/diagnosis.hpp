@@ -29,11 +29,14 @@ struct BackendState {
   std::string reason = "ok";
   bool last_resort = false;  // receives connections only because the other backends fail too
   std::string probe = {};    // the result of a test connection, if one was requested
+  double share = 0;          // of this node's new connections, from 0 to 1
+  Omittable<std::uint64_t> open_connections = {};  // only with least_connections
 
   bool takes_connections() const { return state == "in"; }
 };
 BOOST_DESCRIBE_STRUCT(BackendState, (),
-                      (endpoint, state, why, connections, task, agent, reason, last_resort, probe))
+                      (endpoint, state, why, connections, task, agent, reason, last_resort, probe,
+                       share, open_connections))
 
 /// One address of a VIP.
 struct VipReport {
@@ -50,10 +53,12 @@ struct VipReport {
   std::uint64_t usable = 0;
   std::uint64_t total = 0;  // omits replaced tasks
   Diagnosis status = {};
+  Omittable<std::uint64_t> canary_percent = {};
+  Omittable<std::string> policy_note = {};  // why `policy` is not the requested one
 };
 BOOST_DESCRIBE_STRUCT(VipReport, (),
                       (vip, protocol, address, quarantined, planned, policy, backends, label, apps,
-                       has_group, usable, total, status))
+                       has_group, usable, total, status, canary_percent, policy_note))
 
 /// `/v1/diagnosis/vips` and `muster vip`
 using VipReports = std::vector<VipReport>;

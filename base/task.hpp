@@ -54,7 +54,7 @@ std::string_view to_string(Health) noexcept;
 /// How a VIP wants its connections balanced: `VIP_0_POLICY: round_robin, affinity=10m`. What is not
 /// said is left to each node.
 struct VipPolicy {
-  enum class Spread : std::uint8_t { unset, random, round_robin, source_hash };
+  enum class Spread : std::uint8_t { unset, random, round_robin, source_hash, least_connections };
   /// Whom to prefer: backends on the client's node, or in its zone; others if there are none.
   enum class Locality : std::uint8_t { none, zone, node };
 

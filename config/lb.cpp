@@ -56,6 +56,17 @@ void read_outside_clients(Section& lb, Config::Lb& out) {
       });
 }
 
+void read_algorithm(Section& section, Config::Lb& out) {
+  using enum lb::Policy;
+  std::string name{to_string(out.policy)};
+  section.choice("algorithm", {"random", "round_robin", "source_hash", "least_connections"}, name,
+                 {"Algorithm for the VIPs whose [policy](../guides/vips.md#policies) names none: "
+                  "`\"random\"`, `\"round_robin\"`, `\"source_hash\"` or `\"least_connections\"`"});
+  for (const lb::Policy policy : {random, round_robin, source_hash, least_connections}) {
+    if (name == to_string(policy)) out.policy = policy;
+  }
+}
+
 void read_namespaces(Section& lb, Config::Lb& out) {
   if (!lb.has("namespace_folders")) out.namespace_folders = {host::kDefaultNamespaceDirectory};
   lb.each_text("namespace_folders", "an absolute path or a list of at most 16 paths",
@@ -81,6 +92,7 @@ void read_lb(Section lb, Config::Lb& out) {
   lb.choice(
       "driver", {"auto", "ipvs", "nft", "bpf"}, out.driver,
       {"Load balancer [driver](data-plane.md): `\"auto\"`, `\"ipvs\"`, `\"nft\"` or `\"bpf\"`"});
+  read_algorithm(lb, out);
   lb.one_text("ipvs_scheduler", "the name of an IPVS scheduler like \"wlc\" or \"rr\"",
               {"IPVS scheduler", "`\"wlc\"`"}, [&](const std::string& text) {
                 out.ipvs_scheduler = text;

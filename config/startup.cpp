@@ -179,6 +179,7 @@ std::vector<lb::RequiredAddress> needed_addresses(const Config& config) {
 lb::DriverConfig driver_config(const Config::Lb& config) {
   return {.range_v4 = Prefix::parse(config.vip_range_v4),
           .range_v6 = Prefix::parse(config.vip_range_v6),
+          .policy = config.policy,
           .scheduler = config.ipvs_scheduler,
           .drain = config.ipvs_drain,
           .guard = config.guard,

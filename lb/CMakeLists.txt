@@ -3,8 +3,9 @@ find_package(prometheus-cpp CONFIG REQUIRED COMPONENTS core)
 muster_library(lb::core
   HEADERS core/address_book.hpp core/calls.hpp core/range_conflicts.hpp core/forward.hpp core/ipset_protocol.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/policy_scope.hpp core/probe_vip.hpp core/reserved_addresses.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/vip_outages.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
     core/published_ports.hpp core/superseded.hpp core/vip_status.hpp
+    core/canary.hpp core/connection_sample.hpp core/least_connections.hpp core/load_tracker.hpp
   SOURCES core/address_book.cpp core/calls.cpp core/range_conflicts.cpp core/forward.cpp core/ipset_protocol.cpp core/netns.cpp core/netns_choice.cpp core/outliers.cpp core/plan.cpp core/select.cpp core/slots.cpp core/slow_start.cpp core/vip_outages.cpp core/vip_table.cpp core/weights.cpp
-    core/superseded.cpp core/vip_status.cpp
+    core/superseded.cpp core/vip_status.cpp core/canary.cpp core/least_connections.cpp core/load_tracker.cpp
   DEPENDS muster::base)
 
 # The bpf driver is built only if its programs can be compiled (deploy/install-deps bpf).
@@ -17,7 +18,9 @@ if(MUSTER_BPF_DRIVER AND MUSTER_BPF_CLANG AND libbpf_FOUND)
   add_custom_command(OUTPUT ${object}
     # Clang does not search the host's multiarch directory for asm/ headers when it targets BPF.
     COMMAND ${MUSTER_BPF_CLANG} -target bpf -O2 -g -Wall -Wextra -Werror -I/usr/include/${CMAKE_LIBRARY_ARCHITECTURE}
-      -c ${CMAKE_CURRENT_SOURCE_DIR}/bpf/balance.bpf.c -o ${object}
+      # The daemon embeds the object with its debug information, so the paths must be relative.
+      -fdebug-compilation-dir=. -c lb/bpf/balance.bpf.c -o ${object}
+    WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
     DEPENDS bpf/balance.bpf.c bpf/layout.h VERBATIM)
   add_custom_command(OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/bpf_object.cpp
     COMMAND ${CMAKE_COMMAND} -DIN=${object} -DOUT=${CMAKE_CURRENT_BINARY_DIR}/bpf_object.cpp
@@ -74,7 +77,7 @@ muster_library(lb::io
     io/netns/client.hpp io/netns/folder_watch.hpp io/netns/namespace_metrics.hpp io/netns/namespaces.hpp
     io/nft/affinity.hpp io/nft/driver.hpp io/nft/elements.hpp io/nft/link.hpp io/nft/notes.hpp
     io/nft/refusals.hpp io/nft/rules.hpp io/nft/schema.hpp io/nft/schema_parts.hpp
-    io/kernel/removed_slots.hpp io/kernel/route_table.hpp io/nft/address_vips.hpp io/nft/counter_pacer.hpp io/nft/final_counts.hpp io/nft/slot_reader.hpp
+    io/kernel/removed_slots.hpp io/kernel/route_table.hpp io/nft/address_vips.hpp io/nft/counter_pacer.hpp io/nft/final_counts.hpp io/nft/slot_reader.hpp io/nft/counted_vips.hpp
   SOURCES
     io/balancer.cpp io/balancer_cleanup.cpp
     io/counter_reader.cpp io/forward_rules.cpp
@@ -90,7 +93,7 @@ muster_library(lb::io
     io/nft/affinity.cpp io/nft/classes.cpp io/nft/driver.cpp io/nft/elements.cpp io/nft/link.cpp io/nft/notes.cpp
     io/nft/schema.cpp io/nft/flow_writer.cpp io/nft/refusals.cpp io/nft/udp.cpp
     io/kernel/route_table.cpp io/nft/address_vips.cpp io/nft/counter_pacer.cpp io/nft/final_counts.cpp io/nft/slot_reader.cpp
-    io/connections_metrics.cpp io/connections_traffic.cpp
+    io/connections_metrics.cpp io/connections_traffic.cpp io/nft/counted_vips.cpp
   DEPENDS muster::lb::core muster::lb::netns muster::base::firewall muster::base::io muster::metrics::instruments ${bpf_libraries})
 
 # The service map, which is read on demand.

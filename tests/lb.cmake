@@ -5,7 +5,7 @@ set_source_files_properties(unit/lb/forward_test.cpp unit/lb/ipvs_plan_test.cpp 
 muster_test(lb_core_test LABEL unit
   SOURCES unit/lb/calls_test.cpp unit/lb/range_conflicts_test.cpp unit/lb/forward_test.cpp unit/lb/ipset_protocol_test.cpp unit/lb/netns_test.cpp unit/lb/outliers_test.cpp unit/lb/plan_test.cpp unit/lb/slots_test.cpp unit/lb/slow_start_test.cpp unit/lb/probe_schedule_test.cpp unit/lb/vip_table_test.cpp
     unit/lb/vip_outages_test.cpp
-    unit/lb/superseded_test.cpp
+    unit/lb/superseded_test.cpp unit/lb/canary_test.cpp unit/lb/least_connections_test.cpp unit/lb/least_connections_sim_test.cpp
   DEPENDS muster::lb::core)
 muster_test(lb_io_test LABEL unit
   SOURCES unit/lb/balancer_test.cpp unit/lb/connections_test.cpp unit/lb/fake_driver_test.cpp unit/lb/ipset_client_test.cpp unit/lb/ipvs_plan_test.cpp unit/lb/limits_test.cpp unit/lb/netlink_test.cpp unit/lb/programmer_test.cpp unit/lb/backend_prober_test.cpp
@@ -60,7 +60,7 @@ if(TARGET muster-ipset)
 endif()
 
 set(scenarios affinity container driver flow forward iptables life namespace namespace_size node policy refusal route size traffic)
-list(APPEND scenarios counter lookup route_change udp_response)
+list(APPEND scenarios balancing counter lookup route_change udp_response)
 list(TRANSFORM scenarios REPLACE "(.+)" "scenarios/lb_\\1_test.cpp")
 if(MUSTER_BPF)
   list(APPEND scenarios scenarios/lb_bpf_test.cpp)
@@ -82,8 +82,9 @@ endif()
 muster_pytest("namespaces: a daemon without CAP_SYS_ADMIN serves a container that bypasses the node" e2e/lb/namespace_test.py TIMED)
 muster_pytest("lb: without a usable driver, DNS serves all names except those of VIPs" e2e/lb/unbalanced_test.py TIMEOUT 120)
 muster_pytest("lb: a VIP whose backends all fail is a problem until one recovers" e2e/lb/vip_outage_test.py)
+muster_pytest("lb: least_connections and canaries, also with the last release" e2e/lb/balancing_test.py)
 muster_pytest("lb: a restart keeps the backends, and flows to a missing VIP are flushed" e2e/lb/lb_restart_test.py SELECT "not slow")
-muster_pytest("lb: a restart does not hide a VIP without backends" e2e/lb/lb_restart_test.py SELECT slow LABELS long)
+muster_pytest("lb: a restart does not hide a VIP without backends, or wait for a dead agent" e2e/lb/lb_restart_test.py SELECT slow LABELS long TIMEOUT 600)
 muster_pytest("lb: VIP and egress connections that begin during a firewall reload complete" e2e/lb/firewall_reload_test.py)
 muster_pytest("lb: a UDP flow that begins while rules are missing recovers" e2e/lb/udp_repair_test.py)
 muster_pytest("service map: callers on the host network and in containers are identified" e2e/lb/calls_test.py)

@@ -34,7 +34,7 @@ void fields(auto& codec, MaybeConst<VipLabel> auto& label) {
   codec.vip_host(1, 2, label.host);
   codec.required(3, label.port);
   codec.closed_enum(4, label.protocol, Protocol::udp);
-  codec.open_enum(5, label.policy.spread, VipPolicy::Spread::source_hash);
+  codec.open_enum(5, label.policy.spread, VipPolicy::Spread::least_connections);
   codec.open_enum(6, label.policy.locality, VipPolicy::Locality::node);
   codec.number(7, label.policy.affinity_seconds, Emit::unless_zero, VipPolicy::kMaxAffinitySeconds);
   codec.inverted_flag(8, label.policy.eject);

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "base/canary_label.hpp"
 #include "base/external_vip.hpp"
 #include "base/policy_labels.hpp"
 #include "base/task_identity.hpp"
@@ -85,6 +86,16 @@ class BackendRows {
     return backend.refuses ? Reason::connection_refused : Reason::connection_timeout;
   }
 
+  std::optional<std::uint8_t> canary_label_of(const Task& task) const {
+    if (!vip_.canary_percent) return std::nullopt;
+    for (const TaskPort& port : task.ports) {
+      for (const VipLabel& label : port.vips) {
+        if (vip_label(label) == label_) return canary_percent_of(task, label);
+      }
+    }
+    return std::nullopt;
+  }
+
   void add_backend(const VipBackend& backend, const Task* task) {
     const std::string endpoint = to_string(backend.endpoint);
     const std::string state{backend_state(backend)};
@@ -93,7 +104,8 @@ class BackendRows {
                        .state = state,
                        .why = "no longer declared by any task",
                        .connections = backend.connections,
-                       .reason = std::string{to_string(Reason::kernel_pending)}});
+                       .reason = std::string{to_string(Reason::kernel_pending)},
+                       .share = backend.share});
       return;
     }
     Reason reason = node_.reason_of(*task);
@@ -106,6 +118,10 @@ class BackendRows {
     if (reason == Reason::ok && state == "pending") reason = Reason::kernel_pending;
     api::BackendState& row = add_row(*task, endpoint, state, reason);
     row.connections = backend.connections;
+    row.share = backend.share;
+    if (backend.open_connections) row.open_connections = *backend.open_connections;
+    const auto percent = canary_label_of(*task);
+    if (percent > 0) row.why += ", canary";
     if (backend.host_endpoint) row.why += ", published on " + to_string(*backend.host_endpoint);
     row.last_resort = is_last_resort(backend);
     if (const auto probe = node_.probes.find(backend.endpoint); probe != node_.probes.end()) {
@@ -118,7 +134,9 @@ class BackendRows {
     if (reason == Reason::connection_refused || reason == Reason::connection_timeout) {
       row.why += describe_connection_failure(reason);
     } else if (state == "standby") {
-      row.why += ", but the locality policy prefers closer backends";
+      const bool is_reserve = percent ? *percent == 0 : vip_.canary_percent == kMaxCanaryPercent;
+      row.why += is_reserve ? ", but a canary label gives all connections to the other app"
+                            : ", but the locality policy prefers closer backends";
     } else if (backend.pending) {
       row.why += row.takes_connections() ? ", removal from the kernel pending"
                                          : ", not programmed into the kernel yet";
@@ -187,15 +205,25 @@ void NodeFindings::add_inspection(const std::string& endpoint, api::Diagnosis& s
 
 api::VipReport diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& tasks,
                             const NodeFindings& node) {
-  const api::Vip listed =
-      describe_vip({vip.name, vip.vip, {}, 0, vip.quarantined, vip.policy, vip.affinity_seconds});
+  const api::Vip listed = describe_vip({vip.name,
+                                        vip.vip,
+                                        {},
+                                        0,
+                                        vip.quarantined,
+                                        vip.policy,
+                                        vip.affinity_seconds,
+                                        vip.canary_percent,
+                                        vip.is_split,
+                                        vip.policy_note});
   api::VipReport report{.vip = listed.vip,
                         .protocol = listed.protocol,
                         .address = listed.address,
                         .quarantined = vip.quarantined,
                         .policy = describe_balancing(listed),
                         .backends = BackendRows{vip, tasks, node}.take(),
-                        .label = vip_label(vip)};
+                        .label = vip_label(vip),
+                        .canary_percent = listed.canary_percent,
+                        .policy_note = listed.policy_note};
   std::set<std::string> apps;
   for (const auto& task : tasks) {
     if (!is_static_backend(*task)) apps.insert(app_id_of(*task));

@@ -35,8 +35,9 @@ std::function<ClusterDelta()> deferred_snapshot(const cluster::Table& view) {
 }
 
 std::vector<lb::Balancer::VipStatus> plan_vips(const ClusterDelta& all,
-                                               const std::set<IpAddress>& node) {
-  lb::VipTable table;
+                                               const std::set<IpAddress>& node,
+                                               lb::Policy default_policy) {
+  lb::VipTable table{default_policy};
   (void)table.set_node(node);
   (void)table.apply(all);
   std::vector<lb::Balancer::VipStatus> out;
@@ -45,9 +46,10 @@ std::vector<lb::Balancer::VipStatus> plan_vips(const ClusterDelta& all,
   return out;
 }
 
-std::vector<lb::Balancer::VipStatus> plan_local_vips(const ClusterDelta& all) {
+std::vector<lb::Balancer::VipStatus> plan_local_vips(const ClusterDelta& all,
+                                                     lb::Policy default_policy) {
   const std::vector<IpAddress> node = local_addresses();
-  return plan_vips(all, {node.begin(), node.end()});
+  return plan_vips(all, {node.begin(), node.end()}, default_policy);
 }
 
 }  // namespace muster::daemon

@@ -19,8 +19,10 @@ std::function<ClusterDelta()> deferred_snapshot(const cluster::Table& view);
 /// balancing were enabled. It does not access the kernel. Takes about 0.5 s for 100,000 tasks; any
 /// thread.
 std::vector<lb::Balancer::VipStatus> plan_vips(const ClusterDelta& all,
-                                               const std::set<IpAddress>& node);
+                                               const std::set<IpAddress>& node,
+                                               lb::Policy default_policy = lb::Policy::random);
 /// The same for the current addresses of this host.
-std::vector<lb::Balancer::VipStatus> plan_local_vips(const ClusterDelta& all);
+std::vector<lb::Balancer::VipStatus> plan_local_vips(const ClusterDelta& all,
+                                                     lb::Policy default_policy);
 
 }  // namespace muster::daemon

@@ -76,18 +76,24 @@ api::Vip describe_vip(const lb::Balancer::VipStatus& vip) {
                         .standby = backend.stands_by,
                         .pending = backend.pending,
                         .state = std::string{backend_state(backend)},
-                        .last_resort = is_last_resort(backend)});
+                        .last_resort = is_last_resort(backend),
+                        .share = backend.share});
+    if (backend.open_connections) backends.back().open_connections = *backend.open_connections;
     if (backend.host_endpoint) backends.back().host_endpoint = to_string(*backend.host_endpoint);
   }
-  return {.vip = name.empty() ? endpoint
-                              : with_port(name + std::string{kVipSuffix}, vip.vip.endpoint.port),
-          .protocol = std::string{to_string(vip.vip.protocol)},
-          .address = endpoint,
-          .connections = vip.connections,
-          .quarantined = vip.quarantined,
-          .backend = std::move(backends),
-          .policy = std::string{to_string(vip.policy)},
-          .affinity_seconds = vip.affinity_seconds};
+  api::Vip listed{.vip = name.empty()
+                             ? endpoint
+                             : with_port(name + std::string{kVipSuffix}, vip.vip.endpoint.port),
+                  .protocol = std::string{to_string(vip.vip.protocol)},
+                  .address = endpoint,
+                  .connections = vip.connections,
+                  .quarantined = vip.quarantined,
+                  .backend = std::move(backends),
+                  .policy = std::string{to_string(vip.policy)},
+                  .affinity_seconds = vip.affinity_seconds};
+  if (vip.canary_percent) listed.canary_percent = *vip.canary_percent;
+  if (!vip.policy_note.empty()) listed.policy_note = std::string{vip.policy_note};
+  return listed;
 }
 
 api::Task describe_task(const Task& task) {

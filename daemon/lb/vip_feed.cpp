@@ -20,17 +20,19 @@ bool is_same(const lb::Balancer::VipStatus& a, const lb::Balancer::VipStatus& b)
            x.refuses == y.refuses && x.host_endpoint == y.host_endpoint;
   };
   return a.name == b.name && a.quarantined == b.quarantined && a.policy == b.policy &&
-         a.affinity_seconds == b.affinity_seconds &&
-         std::ranges::equal(a.backends, b.backends, same);
+         a.affinity_seconds == b.affinity_seconds && a.canary_percent == b.canary_percent &&
+         a.policy_note == b.policy_note && std::ranges::equal(a.backends, b.backends, same);
 }
 
-/// Omits the false flags, the redundant keys, the state "in" and the connection count of a backend.
+/// Omits the false flags, the redundant keys, the state "in" and the figures that change with
+/// traffic.
 boost::json::object brief_backend(const boost::json::object& backend) {
   boost::json::object brief;
   for (const auto& [key, value] : backend) {
-    const bool included =
-        value.is_bool() ? value.get_bool()
-                        : key != "ip" && key != "port" && key != "connections" && value != "in";
+    const bool included = value.is_bool()
+                              ? value.get_bool()
+                              : key != "ip" && key != "port" && key != "connections" &&
+                                    key != "share" && key != "open_connections" && value != "in";
     if (included) brief.emplace(key, value);
   }
   return brief;

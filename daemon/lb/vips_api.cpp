@@ -65,15 +65,20 @@ struct VipsApi::Sample {
   std::function<ClusterDelta()> cluster = {};  // set instead if load balancing is disabled
   VipFeed::Tasks tasks = {};
   Duration cost{0};
+  lb::Policy default_policy = lb::Policy::random;
 
-  VipFeed::Vips plan() const { return plan_local_vips(cluster()); }
+  VipFeed::Vips plan() const { return plan_local_vips(cluster(), default_policy); }
 };
 
-VipsApi::VipsApi(const ClusterState& state, const lb::Balancer* balancer)
-    : state_{state}, balancer_{balancer}, feed_{initial_feed_version()} {}
+VipsApi::VipsApi(const ClusterState& state, const lb::Balancer* balancer, lb::Policy default_policy)
+    : state_{state},
+      balancer_{balancer},
+      default_policy_{default_policy},
+      feed_{initial_feed_version()} {}
 
 VipsApi::Sample VipsApi::take_sample(const VipFilter& filter) const {
-  if (balancer_ == nullptr) return {.cluster = deferred_snapshot(state_.view())};
+  if (balancer_ == nullptr)
+    return {.cluster = deferred_snapshot(state_.view()), .default_policy = default_policy_};
   return {.vips = filter.select(*balancer_), .count_connections = balancer_->recount()};
 }
 

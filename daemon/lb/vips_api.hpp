@@ -19,7 +19,7 @@ class ClusterState;
 /// the VIPs that the node would serve.
 class VipsApi {
  public:
-  VipsApi(const ClusterState& state, const lb::Balancer* balancer);
+  VipsApi(const ClusterState& state, const lb::Balancer* balancer, lb::Policy default_policy);
 
   Reply list(const Request& request) const;
   /// Serves `?since=N&open=ID,ID`, the changes after version N, and `?since=0&first=M`, the first M
@@ -43,6 +43,7 @@ class VipsApi {
 
   const ClusterState& state_;
   const lb::Balancer* balancer_;
+  lb::Policy default_policy_;
   std::atomic<Duration> refresh_cost_{Duration{0}};
 
   // The control thread owns these members.

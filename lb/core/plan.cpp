@@ -46,8 +46,9 @@ bool put(FoundSlots& slots, std::uint32_t index, const Endpoint& backend) {
 }
 
 Slots slots_of(const FoundSlots& found, const Service& desired) {
-  return desired.policy == Policy::source_hash ? stable_slots(desired.backends)
-                                               : fit_slots(found, desired.backends);
+  return desired.policy == Policy::source_hash
+             ? stable_slots(desired.backends)
+             : fit_slots(found, desired.backends, desired.slot_count);
 }
 
 bool has(const FoundSlots& slots, std::uint32_t index) {

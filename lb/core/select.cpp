@@ -1,8 +1,12 @@
 #include "lb/core/select.hpp"
 
 #include <algorithm>
+#include <array>
 #include <set>
 #include <utility>
+
+#include "base/canary_label.hpp"
+#include "lb/core/canary.hpp"
 
 namespace muster::lb {
 namespace {
@@ -43,6 +47,26 @@ std::set<Endpoint> left_out(const std::vector<Endpoint>& usable,
   return out;
 }
 
+/// Describes the selectable backends of one Side.
+struct SideState {
+  bool has_backend = false;
+  bool works = false;  // one of its backends does not fail connections
+  bool is_chosen = false;
+  Distance nearest = Distance::far;
+};
+using SideStates = std::array<SideState, 3>;  // by Side
+
+/// The limits of ejection can leave a side with failing backends only. It then yields to the
+/// others.
+void choose_sides(SideStates& sides, const Candidates& candidates) {
+  auto& [main_app, canary, standby] = sides;
+  const bool any_works = main_app.works || canary.works || standby.works;
+  for (SideState& side : sides) side.is_chosen = any_works ? side.works : side.has_backend;
+  if (main_app.is_chosen || canary.is_chosen) standby.is_chosen = false;
+  if (canary.is_chosen && canary_percent(candidates) == kMaxCanaryPercent)
+    main_app.is_chosen = false;
+}
+
 }  // namespace
 
 TaskPreference active_preference(const Candidates& candidates,
@@ -69,17 +93,25 @@ std::vector<Backend> select(const Candidates& candidates, VipPolicy::Locality lo
     if (is_usable(candidate)) usable.push_back(endpoint);
   }
   const std::set<Endpoint> rest = left_out(usable, resting, refusing);
-  Distance nearest = Distance::far;
-  for (const Endpoint& endpoint : usable) {
-    if (rest.contains(endpoint)) continue;
-    nearest = std::min(nearest, counted(candidates.at(endpoint).distance, locality));
+  SideStates sides;
+  const auto side_state = [&sides](const Candidate& candidate) -> SideState& {
+    return sides[static_cast<std::size_t>(side_of(candidate))];
+  };
+  for (const auto& [endpoint, candidate] : candidates) {
+    if (!is_usable(candidate) || rest.contains(endpoint)) continue;
+    SideState& side = side_state(candidate);
+    side.has_backend = true;
+    side.works = side.works || (!resting.contains(endpoint) && !refusing.contains(endpoint));
+    side.nearest = std::min(side.nearest, counted(candidate.distance, locality));
   }
+  choose_sides(sides, candidates);
   std::vector<Backend> backends;
   backends.reserve(candidates.size());
   for (const auto& [endpoint, candidate] : candidates) {
     if (candidate.host_down && active == TaskPreference::serving) continue;
-    const bool taken = is_usable(candidate) && !rest.contains(endpoint) &&
-                       counted(candidate.distance, locality) == nearest;
+    const SideState& side = side_state(candidate);
+    const bool taken = side.is_chosen && is_usable(candidate) && !rest.contains(endpoint) &&
+                       counted(candidate.distance, locality) == side.nearest;
     backends.push_back({endpoint, static_cast<std::uint16_t>(taken ? 1 : 0)});
   }
   return backends;

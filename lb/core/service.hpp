@@ -2,6 +2,7 @@
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,6 +20,8 @@ enum class Policy : std::uint8_t {
   /// By the client's address alone: a client stays with its backend as long as that is there, and
   /// every node sends it to the same one.
   source_hash,
+  /// Prefers the backends to which this node has few open connections.
+  least_connections,
 };
 
 std::string_view to_string(Policy) noexcept;
@@ -29,6 +32,13 @@ inline constexpr std::array<std::uint32_t, 12> kAffinitySeconds{
     10, 30, 60, 120, 300, 600, 1800, 3600, 3 * 3600, 6 * 3600, 12 * 3600, 24 * 3600};
 /// The least step that is not shorter, or the last one; 0 stays 0.
 std::uint32_t affinity_step(std::uint32_t seconds) noexcept;
+
+/// The backends that together receive `percent` of a VIP's new connections.
+struct Canary {
+  std::uint8_t percent = 0;
+  std::vector<Endpoint> backends = {};  // sorted; without standbys
+  friend auto operator<=>(const Canary&, const Canary&) = default;
+};
 
 /// What a Vip should be: the whole wish, free of how any driver keeps it.
 struct Service {
@@ -42,6 +52,10 @@ struct Service {
   /// Addresses of containers on this node among the backends, sorted: when such a one dials the
   /// Vip and is sent to itself, its source address has to be rewritten.
   std::vector<IpAddress> hairpin = {};
+  /// Set if any task is a canary or a standby. The weights reflect it only after apply_split().
+  std::optional<Canary> canary = {};
+  /// A size class with a slot for each backend, or 0 for the smallest one that fits the weights.
+  std::uint32_t slot_count = 0;
   friend auto operator<=>(const Service&, const Service&) = default;
 };
 

@@ -151,9 +151,15 @@ std::uint32_t slot_count(std::span<const Backend> backends) {
   return slot_count(shares_of(backends));
 }
 
-Slots fit_slots(const FoundSlots& previous, std::span<const Backend> backends) {
+std::vector<std::uint32_t> slot_quotas(std::span<const Backend> backends, std::uint32_t size) {
   const Shares shares = shares_of(backends);
-  const std::uint32_t size = slot_count(shares);
+  return quotas(shares, size, std::vector<std::uint32_t>(shares.endpoints.size()));
+}
+
+Slots fit_slots(const FoundSlots& previous, std::span<const Backend> backends,
+                std::uint32_t fixed_size) {
+  const Shares shares = shares_of(backends);
+  const std::uint32_t size = fixed_size > 0 ? fixed_size : slot_count(shares);
   std::vector<std::size_t> owners(size, kNobody);
   std::vector<std::uint32_t> held(shares.endpoints.size());
   for (std::size_t i = 0; i < size && i < previous.size(); ++i) {

@@ -35,8 +35,12 @@ std::uint32_t slot_count(std::span<const Backend> backends);
 /// less than one slot. If `previous` already fits it comes back as it is. A new table is
 /// interleaved, so that round robin spreads a weighted backend evenly. Deterministic.
 /// The order of slots means nothing to random and round robin; for hash policies see
-/// stable_slots().
-Slots fit_slots(const FoundSlots& previous, std::span<const Backend> backends);
+/// stable_slots(). For `fixed_size`, see Service::slot_count.
+Slots fit_slots(const FoundSlots& previous, std::span<const Backend> backends,
+                std::uint32_t fixed_size = 0);
+
+/// Divides `size` slots among the backends that have a weight. Each gets at least one.
+std::vector<std::uint32_t> slot_quotas(std::span<const Backend> backends, std::uint32_t size);
 
 /// So many slots at least a hash policy with more than one backend has: the table keeps its size,
 /// and clients their slots, while backends come and go.

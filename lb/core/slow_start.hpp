@@ -35,6 +35,7 @@ class SlowStart {
               bool warm);
   /// Nothing of it starts slowly.
   void forget(const Vip& vip);
+  bool is_enabled(const Vip& vip) const { return vips_.contains(vip); }
 
   /// Vips whose shares differ from those before `now`.
   std::vector<Vip> advance(TimePoint now);

@@ -2,13 +2,14 @@
 
 #include <algorithm>
 
+#include "lb/core/canary.hpp"
 #include "lb/core/vip_table.hpp"
 
 namespace muster::lb {
 
 VipStatus planned_status(const VipTable& table, const Vip& vip) {
   VipStatus status{.name = table.name_of(vip), .vip = vip, .backends = {}};
-  const auto service = table.warmed_up(vip);
+  auto service = table.warmed_up(vip);
   if (!service) return status;
   status.policy = service->policy;
   status.affinity_seconds = service->affinity_seconds;
@@ -36,7 +37,22 @@ VipStatus planned_status(const VipTable& table, const Vip& vip) {
       status.backends.back().host_endpoint = host->second;
     }
   }
+  if (service->canary) status.canary_percent = service->canary->percent;
+  status.is_split = is_split(*service);
+  apply_split(*service);
+  Weights weights;
+  for (const auto& [endpoint, weight] : service->backends) weights.emplace(endpoint, weight);
+  set_shares(status, weights);
   return status;
+}
+
+void set_shares(VipStatus& status, const Weights& weights) {
+  double total = 0;
+  for (const auto& [endpoint, weight] : weights) total += weight;
+  for (VipStatus::B& backend : status.backends) {
+    const auto weight = weights.find(backend.endpoint);
+    backend.share = weight != weights.end() && total > 0 ? weight->second / total : 0;
+  }
 }
 
 void compare_with_kernel(VipStatus& status, std::vector<Endpoint> in_kernel) {

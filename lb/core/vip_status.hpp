@@ -3,9 +3,11 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "lb/core/service.hpp"
+#include "lb/core/weights.hpp"
 
 namespace muster::lb {
 
@@ -20,13 +22,15 @@ struct VipStatus {
     std::uint64_t connections = 0;  // since the daemon started or the backend joined
     bool rests = false;             // it is ejected because connections failed
     bool starts = false;            // it is in slow start
-    bool stands_by = false;         // closer backends are preferred
+    bool stands_by = false;         // closer backends or those of another app are preferred
     bool pending = false;  // the kernel is outdated; a backend that awaits removal has weight 1
     std::optional<Endpoint> host_endpoint = {};  // the published port of a local container
     bool host_down = false;
     bool last_resort = false;  // by its task's state; see TaskPreference
     bool fails = false;        // connections from this node are refused or time out
     bool refuses = false;      // the former
+    double share = 0;          // of this node's new connections, from 0 to 1
+    std::optional<std::uint64_t> open_connections = {};  // only with least_connections
   };
   std::vector<B> backends;
   /// New connections since the daemon started, including those to former backends. The counts of
@@ -35,6 +39,9 @@ struct VipStatus {
   bool quarantined = false;  // the kernel rejects updates of this VIP
   Policy policy = Policy::random;
   std::uint32_t affinity_seconds = 0;  // 0: no session affinity
+  std::optional<std::uint8_t> canary_percent = {};
+  bool is_split = false;              // both a canary and the main app receive connections
+  std::string_view policy_note = {};  // why `policy` is not the requested one; a literal
 };
 
 /// Returns the VIP's status for a kernel that matches the table. It has no connection counts.
@@ -42,5 +49,8 @@ VipStatus planned_status(const VipTable& table, const Vip& vip);
 
 /// Adjusts a planned status to the sorted backends that the kernel sends new connections to.
 void compare_with_kernel(VipStatus& status, std::vector<Endpoint> in_kernel);
+
+/// Sets each backend's share from its part of the weights.
+void set_shares(VipStatus& status, const Weights& weights);
 
 }  // namespace muster::lb

@@ -137,7 +137,7 @@ class VipTable {
   std::optional<Service> warmed_up(const Vip& vip) const;
 
   /// Backends of `vip` that could serve and get nothing from this node, because others are nearer
-  /// (VipPolicy::locality); sorted.
+  /// (VipPolicy::locality) or because of a canary label; sorted.
   std::vector<Endpoint> standby(const Vip& vip) const;
 
   struct Fault {
@@ -183,6 +183,7 @@ class VipTable {
     std::vector<IpAddress> addresses;
     std::string zone;
     VipPolicy policy;
+    std::optional<std::uint8_t> canary_percent;
   };
   struct AtPlace {
     std::size_t offers = 0;  // never none
@@ -192,16 +193,18 @@ class VipTable {
   struct PlaceQuery {
     const Task* task;
     VipPolicy policy;
+    std::optional<std::uint8_t> canary_percent;
   };
   struct IsBefore {
     using is_transparent = void;
     static auto parts(const Place& place) {
-      return std::tie(place.framework, place.agent, place.addresses, place.zone, place.policy);
+      return std::tie(place.framework, place.agent, place.addresses, place.zone, place.policy,
+                      place.canary_percent);
     }
     static auto parts(const PlaceQuery& query) {
       const Task& task = *query.task;
       return std::tie(task.framework_id, task.agent_id, task.agent_addresses, task.agent_zone,
-                      query.policy);
+                      query.policy, query.canary_percent);
     }
     bool operator()(const auto& a, const auto& b) const { return parts(a) < parts(b); }
   };
@@ -226,7 +229,7 @@ class VipTable {
   using Declared = std::map<VipLabel, Offers>;
 
   /// Finds or adds the place.
-  Places::value_type* place_of(const Task& task, const VipPolicy& policy);
+  Places::value_type* place_of(const PlaceQuery& query);
   /// By label. Their places may be new, and have no offers yet.
   std::vector<std::pair<VipLabel, Offer>> offers_of(const Task& task);
   /// Whether clients can be sent there.
@@ -257,10 +260,11 @@ class VipTable {
   /// Whether one of them is this node's.
   bool is_here(const std::vector<IpAddress>& addresses) const;
   Candidates candidates_of(const Vip& vip, Offered offers) const;
-  std::vector<Backend> select_from(const Vip& vip, Offered offers,
+  std::vector<Backend> select_from(const Vip& vip, Offered offers, const Candidates& candidates,
                                    VipPolicy::Locality locality) const;
   Distance distance_of(const Offer& offer) const;
   static VipPolicy policy_of(Offered offers);
+  static bool has_canary(Offered offers);
   /// What a node's configuration declares (`[[vip]]`) is no task's: those that name it are left
   /// out.
   Offered offers_to(const Vip& vip) const;
@@ -274,6 +278,7 @@ class VipTable {
   std::vector<Endpoint> usable_of(const Vip& vip, bool bypasses) const;
   /// Returns the backends that are ejected because they refuse connections, or else time out.
   std::map<Endpoint, TimePoint> ejected_by_probes(const Vip& vip, bool refusing) const;
+  bool eject_for_failover(const Vip& vip, const Endpoint& backend, TimePoint now);
   void probe_neighbours(const Vip& vip, const Endpoint& backend);
   /// Whoever comes to where another's backend was has no past.
   void forget_replaced_backends(const std::set<Vip>& touched, const ClusterDelta& delta);

@@ -29,6 +29,26 @@ Applied applied_of(const Weights& weights, Policy policy, std::uint32_t affinity
   return applied;
 }
 
+bool keep_uneven_weights(const Applied& applied, Service& service) {
+  const Weights weights = weights_of(applied);
+  std::uint32_t least = kMaxSlots;
+  std::uint32_t most = 0;
+  for (const Backend& backend : service.backends) {
+    if (backend.weight == 0) continue;
+    const auto weight = weights.find(backend.endpoint);
+    if (weight == weights.end()) return false;
+    least = std::min(least, weight->second);
+    most = std::max(most, weight->second);
+  }
+  if (most <= least + 1) return false;
+  for (Backend& backend : service.backends) {
+    if (backend.weight > 0)
+      backend.weight = static_cast<std::uint16_t>(weights.at(backend.endpoint));
+  }
+  if (is_size_class(applied.selector->size)) service.slot_count = applied.selector->size;
+  return true;
+}
+
 bool same_shares(const Applied& left, const Applied& right) {
   if (left == right) return true;
   if (left.selector != right.selector || left.refuses != right.refuses) return false;

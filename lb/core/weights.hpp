@@ -20,6 +20,10 @@ Weights weights_of(const Applied& applied);
 /// cannot have set are cut so that there are at most kMaxSlots slots.
 Applied applied_of(const Weights& weights, Policy policy, std::uint32_t affinity_seconds = 0);
 
+/// Gives the service's active backends the weights that the kernel has for them. Returns false and
+/// changes nothing if those weights are equal apart from rounding, or if one is missing.
+bool keep_uneven_weights(const Applied& applied, Service& service);
+
 /// Whether two records mean the same, in whatever order their slots are.
 bool same_shares(const Applied& left, const Applied& right);
 

@@ -43,6 +43,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   class Host;
 
   std::vector<VipStatus> statuses_of(const std::vector<Vip>& vips);
+  void describe_balancing(VipStatus& status, bool may_ask_kernel);
   Result<void> take_over();
   void apply(const ClusterDelta& delta);
   asio::awaitable<void> run();
@@ -127,6 +128,7 @@ class Balancer::Impl::Host final : public Kernel {
   void on_known_late() override;
   void on_read(ReadResult& result) override;
   void on_compared() override;
+  void on_counts_due() override { owner_.counters_->refresh(); }
   void at_rest(TimePoint now) override;
 
   Impl& owner_;

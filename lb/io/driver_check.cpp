@@ -19,7 +19,8 @@ using Level = PreflightResult::Level;
 void check_ipvs_schedulers(const DriverConfig& config, std::vector<PreflightResult>& findings) {
   auto link = ipvs::Link::open();
   if (!link) return;
-  for (const Policy policy : {Policy::round_robin, Policy::source_hash}) {
+  for (const Policy policy :
+       {Policy::round_robin, Policy::source_hash, Policy::least_connections}) {
     const std::string_view scheduler = ipvs::scheduler_for(policy, config.scheduler);
     const auto probed = link->probe(Family::v4, scheduler);
     if (probed || probed.error() != Errc::no_scheduler) continue;

@@ -87,6 +87,14 @@ class Succession final : public Driver {
 
   Result<std::vector<SlotCount>> read_counts() override { return driver_->read_counts(); }
   std::vector<SlotCount> take_removed_counts() override { return driver_->take_removed_counts(); }
+  PolicyChoice choose_policy(Policy requested, bool is_split) const override {
+    return driver_->choose_policy(requested, is_split);
+  }
+  bool needs_samples() const override { return driver_->needs_samples(); }
+  Result<ConnectionSamples> sample_connections() override { return driver_->sample_connections(); }
+  std::optional<OpenCounts> read_open_connections(const Vip& vip) override {
+    return driver_->read_open_connections(vip);
+  }
   void adopt(const KernelState& state) override { driver_->adopt(state); }
   bool untouched() override { return driver_->untouched(); }
   Result<void> apply(const Transaction& transaction) override {

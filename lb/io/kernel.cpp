@@ -9,6 +9,7 @@
 
 #include "base/io/cpu_time.hpp"
 #include "base/io/netlink.hpp"
+#include "lb/io/kernel/removed_slots.hpp"
 
 namespace muster::lb {
 namespace {
@@ -27,6 +28,14 @@ constexpr Duration kMaxForeignPause{16'000};
 /// Vips that were refused are tried again only then.
 constexpr int kReadPause = 20;
 constexpr Duration kMaxReadPause{600'000};
+/// The period of least_connections. A container namespace without connections has a longer one,
+/// because a node can have hundreds of them.
+constexpr Duration kSamplePeriod{500};
+constexpr Duration kIdleNamespaceSamplePeriod{3000};
+/// The period grows to this multiple of a sample's cost, which includes kReweighCost for each slot
+/// of the changed VIPs.
+constexpr int kSamplePause = 40;
+constexpr std::chrono::microseconds kReweighCost{1};
 
 /// A UDP flow that began while rules were missing stays untranslated as long as its client sends.
 void schedule_udp_flush(Programmer& programmer, const std::vector<Vip>& vips) {
@@ -165,6 +174,63 @@ void Kernel::settle() {
   }
   if (std::exchange(rules_were_missing_, false)) tcp_flush_wanted_ = true;
   flush_untranslated_tcp();
+  if (driver_->needs_samples() && !sample_due_ && !sampling_) {
+    last_sample_ = Clock::now();
+    start_sample();
+  }
+}
+
+void Kernel::start_sample() {
+  sample_due_.reset();
+  sampling_ = true;
+  asio::post(worker_, [&driver = *driver_, weak = weak_from_this(), control = shared_.control] {
+    const auto cpu_start = thread_cpu_time();
+    auto samples = driver.sample_connections();
+    asio::post(control,
+               [weak, samples = std::move(samples), cpu_time = thread_cpu_time() - cpu_start] {
+                 if (const auto self = weak.lock()) self->finish_sample(samples, cpu_time);
+               });
+  });
+}
+
+void Kernel::finish_sample(const Result<ConnectionSamples>& samples,
+                           std::chrono::nanoseconds cpu_time) {
+  sampling_ = false;
+  if (retired() || !driver_->needs_samples()) return;
+  if (!samples) {
+    error("read");
+    shared_.log.warn(
+        line("least_connections falls back to equal weights, because the open connections cannot "
+             "be read: " +
+             samples.error().message()));
+  }
+  const ConnectionSamples none;
+  const ConnectionSamples& active = samples ? *samples : none;
+  const TimePoint now = Clock::now();
+  const std::size_t slots = programmer_.reweigh(
+      active, std::chrono::ceil<Duration>(now - std::exchange(last_sample_, now)));
+  const bool is_idle_namespace = active.empty() && !traits_.name.empty();
+  const auto cost = cpu_time + kReweighCost * static_cast<std::int64_t>(slots);
+  sample_due_ = now + std::max(is_idle_namespace ? kIdleNamespaceSamplePeriod : kSamplePeriod,
+                               std::chrono::floor<Duration>(cost * kSamplePause));
+  if (slots > 0) work();
+  reweighed_slots_ += slots;
+  if (reweighed_slots_ >= RemovedSlots::kMaxEntries / 2) {
+    reweighed_slots_ = 0;
+    on_counts_due();
+  }
+  wake();
+}
+
+std::vector<Unanswered> Kernel::take_unanswered() {
+  std::vector<Unanswered> failures = driver_->take_unanswered();
+  for (const auto& [vip, backend] : failures) {
+    // Clients that network policy denies must not shift the traffic of the others.
+    if (programmer_.load().tracks(vip) && !shared_.table.is_protected(vip, backend)) {
+      programmer_.load().record_failure(vip, backend);
+    }
+  }
+  return failures;
 }
 
 bool Kernel::is_in_vip_range(const Vip& vip) const {
@@ -433,6 +499,7 @@ void Kernel::tick(TimePoint now) {
     work();  // routes that have never been published follow what they lead to
   }
   if (flush_due_) flush();
+  if (sample_due_ && now >= *sample_due_) start_sample();
   if (reading_) return;
   if (read_wanted_ && now >= not_before_) {
     start_read(true);
@@ -453,6 +520,7 @@ TimePoint Kernel::next_due(TimePoint now) const {
   TimePoint next = last_try_ + comparison_interval();
   if (routes_due_) next = std::min(next, *routes_due_);
   if (flush_due_) next = std::min(next, *flush_due_);
+  if (sample_due_) next = std::min(next, *sample_due_);
   next = std::max<TimePoint>(next, now + kFirstBackoff);
   if (read_wanted_ && !reading_) next = std::min(next, std::max(not_before_, now));
   return next;

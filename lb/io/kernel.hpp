@@ -83,6 +83,9 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   void tick(TimePoint now);
   TimePoint next_due(TimePoint now) const;
 
+  /// Returns the driver's failed connections, after it has counted them for least_connections.
+  std::vector<Unanswered> take_unanswered();
+
   /// Somebody else changed what is ours.
   void foreign_change();
   /// Routes, and what else goes by addresses, are looked at again in a moment.
@@ -125,6 +128,8 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   virtual void on_known_late() {}           // read_first() gave up, and now it is read
   virtual void on_read(ReadResult&) {}
   virtual void on_compared() {}
+  /// Changing weights have replaced many slots, whose final counts wait in a limited table.
+  virtual void on_counts_due() {}
   virtual void at_rest(TimePoint) {}  // nothing is being read, nor has to be
 
  private:
@@ -152,6 +157,8 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
                          bool exclusive);
   void finish_read(ReadResult result, std::uint64_t epoch, bool exclusive);
   void compared();
+  void start_sample();
+  void finish_sample(const Result<ConnectionSamples>& samples, std::chrono::nanoseconds cpu_time);
   Duration comparison_interval() const;
 
   Shared& shared_;
@@ -189,6 +196,10 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   bool tcp_flush_wanted_ = false;
   bool rules_were_missing_ = false;     // so connections to VIPs may have begun without translation
   std::optional<TimePoint> flush_due_;  // the end of the pause after a flush
+  std::optional<TimePoint> sample_due_;  // unset during a sample, and without least_connections
+  bool sampling_ = false;
+  TimePoint last_sample_{};
+  std::size_t reweighed_slots_ = 0;  // since on_counts_due()
 };
 
 }  // namespace muster::lb

@@ -32,8 +32,8 @@ void fields(Codec& codec, Is<KeyedValue> auto& label) {
 }
 template <class Codec>
 void fields(Codec& codec, Is<DeclaredPort> auto& port) {
-  auto& [name, protocol, number, scope, network_name, vips, policies] = port;
-  codec(name, protocol, number, scope, network_name, vips, policies);
+  auto& [name, protocol, number, scope, network_name, vips, policies, canaries] = port;
+  codec(name, protocol, number, scope, network_name, vips, policies, canaries);
 }
 template <class Codec>
 void fields(Codec& codec, Is<PortMapping> auto& mapping) {
@@ -65,11 +65,12 @@ template <class Codec>
 void fields(Codec& codec, Is<TaskInfo> auto& info) {
   auto& [agent, name, discovery_name, pod_executor, state, has_health_check, healthy, network,
          ports, host_ports, chosen_vips, chosen_policies, vips, policies, container_mappings,
-         status_mappings, addresses, edge_labels, single, first_status_running, first_status_ms] =
-      info;
+         status_mappings, addresses, edge_labels, single, first_status_running, first_status_ms,
+         canaries, chosen_canaries] = info;
   codec(name, discovery_name, pod_executor, state, has_health_check, healthy, network, ports,
         host_ports, chosen_vips, chosen_policies, vips, policies, container_mappings,
-        status_mappings, addresses, edge_labels, single, first_status_running, first_status_ms);
+        status_mappings, addresses, edge_labels, single, first_status_running, first_status_ms,
+        canaries, chosen_canaries);
 }
 template <class Codec>
 void fields(Codec& codec, Is<Endpoint> auto& endpoint) {

@@ -75,6 +75,9 @@ bool inherit_labels(const TaskInfo& pod, const std::vector<TaskInfo>& containers
   if (owns_all_ports && own.vips.empty()) own.vips = pod.vips;  // only to report them
   inherit_port_labels(pod.chosen_vips, owns_all_ports, own, own.chosen_vips);
   inherit_port_labels(pod.chosen_policies, owns_all_ports, own, own.chosen_policies);
+  inherit_port_labels(pod.chosen_canaries, owns_all_ports, own, own.chosen_canaries);
+  const auto has_vips = [](const DeclaredPort& port) { return !port.vips.empty(); };
+  if (own.canaries.empty() && std::ranges::any_of(own.ports, has_vips)) own.canaries = pod.canaries;
   Labels labels = merged_labels(*own.edge_labels, *pod.edge_labels,
                                 owns_all_ports || (has_endpoints(own) && !has_routes));
   if (!labels.empty()) own.edge_labels = Shared{std::move(labels)};

@@ -77,7 +77,13 @@ Task make_task(const TaskKey& key, TaskInfo info, const Agent& agent, const Fram
 Task make_task(const TaskKey& key, TaskInfo info, const Agent& agent, const Framework& framework,
                Problems* problems, VipReader& vips) {
   Task task;
-  task.ports = make_ports(info, agent.addresses, framework.name, key.task.str(), problems, vips);
+  Labels canaries;
+  task.ports =
+      make_ports(info, agent.addresses, framework.name, key.task.str(), problems, vips, &canaries);
+  if (!canaries.empty()) {
+    canaries.insert(info.edge_labels->begin(), info.edge_labels->end());
+    info.edge_labels = Shared{std::move(canaries)};
+  }
   task.started_ms = start_time_ms(key.task, info);
   task.id = key.task;
   task.framework_id = key.framework;

@@ -37,9 +37,10 @@ struct DeclaredPort {
   std::string protocol;  // lower-cased
   Port number;
   PortScope scope = PortScope::undeclared;
-  std::string network_name;          // the label `network-name`; empty: not declared
-  std::vector<KeyedValue> vips;      // its VIP labels
-  std::vector<KeyedValue> policies;  // the same, each under the key of its VIP
+  std::string network_name;               // the label `network-name`; empty: not declared
+  std::vector<KeyedValue> vips;           // its VIP labels
+  std::vector<KeyedValue> policies;       // the same, each under the key of its VIP
+  std::vector<KeyedValue> canaries = {};  // labels `VIP_0_CANARY_PERCENT`, keyed like policies
 };
 
 /// `host_port` of the agent leads to `container_port` in the container.
@@ -70,7 +71,7 @@ struct ChosenVip {
   std::string value;
 };
 
-/// A task label `vip_port0_policy`.
+/// A task label `vip_port0_policy` or `vip_port0_canary_percent`.
 struct ChosenPolicy {
   PortChoice port;
   std::string value;
@@ -114,9 +115,11 @@ struct TaskInfo {
   std::vector<PortMapping> status_mappings;     // of the newest RUNNING status; for pods
   std::vector<ContainerAddress> addresses;      // of the newest RUNNING status that has any
   Shared<Labels> edge_labels;
-  std::optional<bool> single;         // the label MUSTER_SINGLE
-  bool first_status_running = false;  // the oldest known status is TASK_RUNNING
-  std::uint64_t first_status_ms = 0;  // Unix time of that status; 0 if unknown
+  std::optional<bool> single;             // the label MUSTER_SINGLE
+  bool first_status_running = false;      // the oldest known status is TASK_RUNNING
+  std::uint64_t first_status_ms = 0;      // Unix time of that status; 0 if unknown
+  std::vector<KeyedValue> canaries = {};  // like `policies`
+  std::vector<ChosenPolicy> chosen_canaries = {};
 };
 
 /// Adds policy groups, by group_key(). A network keeps the first group that was reported for it.
@@ -134,9 +137,10 @@ Task make_task(const TaskKey& key, TaskInfo info, const Agent& agent, const Fram
                Problems* problems);
 
 /// The ports of a task with their endpoints and VIPs: mappings, `vip_port<N>` and discovery
-/// brought together, by the rules of dcos_net_mesos_listener.
+/// brought together, by the rules of dcos_net_mesos_listener. `canaries` receives the task's canary
+/// percentages, by canary_key().
 std::vector<TaskPort> make_ports(const TaskInfo& info, const std::vector<IpAddress>& agent,
                                  const std::string& framework_name, const std::string& task_id,
-                                 Problems* problems, VipReader& vips);
+                                 Problems* problems, VipReader& vips, Labels* canaries = nullptr);
 
 }  // namespace muster::mesos

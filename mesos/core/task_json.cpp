@@ -8,6 +8,7 @@
 #include "base/task_label.hpp"
 #include "base/text.hpp"
 #include "base/utf8.hpp"
+#include "mesos/core/canary_labels.hpp"
 #include "mesos/core/json_members.hpp"
 #include "mesos/core/label_errors.hpp"
 #include "mesos/core/label_hints.hpp"
@@ -157,14 +158,16 @@ void TaskReader::read_port_label(DeclaredPort& port, std::string_view key, std::
                                  std::size_t index) {
   if (is_vip_key(key)) {
     const bool policy = is_policy_key(key);
-    auto& labels = policy ? port.policies : port.vips;
+    const auto canary_of = strip_canary_suffix(key);
+    auto& labels = policy ? port.policies : canary_of ? port.canaries : port.vips;
     if (labels.size() == kMaxVipsPerPort) {
       complain("limit",
                "more than " + std::to_string(kMaxVipsPerPort) + " VIP labels; the rest are ignored",
                index);
     } else {
-      labels.push_back({std::string{(policy ? vip_key_of(key) : key).substr(0, kMaxText)},
-                        std::string{value.substr(0, kMaxVipValue + 1)}});
+      labels.push_back(
+          {std::string{(policy ? vip_key_of(key) : canary_of.value_or(key)).substr(0, kMaxText)},
+           std::string{value.substr(0, kMaxVipValue + 1)}});
     }
   } else if (key == "network-name") {
     port.network_name = value.substr(0, kMaxText);

@@ -6,6 +6,7 @@
 #include "base/problems.hpp"
 #include "base/task_label.hpp"
 #include "base/text.hpp"
+#include "mesos/core/canary_labels.hpp"
 #include "mesos/core/single_label.hpp"
 #include "mesos/core/vip_label.hpp"
 
@@ -44,6 +45,11 @@ TaskLabelError parse_port_label(std::string_view raw, std::string_view key, std:
       return add(info.chosen_policies, {std::move(*choice), std::string{value}});
     }
   }
+  if (const auto canary_of = strip_canary_suffix(port); canary_of && !names_vip) {
+    if (auto choice = parse_choice(*canary_of)) {
+      return add(info.chosen_canaries, {std::move(*choice), std::string{value}});
+    }
+  }
   auto choice = parse_choice(port);
   if (!choice || !names_vip) {
     return {"vip_label", "invalid label " + in_quotes(raw) + ": " + in_quotes(value) +
@@ -78,6 +84,9 @@ TaskLabelError parse_task_label(std::string_view key, std::string_view value, Ta
     return parse_port_label(key, lower, value, info);
   }
   if (!lower.starts_with("vip_")) return {};
+  if (const auto canary_of = strip_canary_suffix(key)) {
+    return add(info.canaries, {std::string{*canary_of}, std::string{value}});
+  }
   const bool policy = is_policy_key(key);
   return add(policy ? info.policies : info.vips,
              {std::string{policy ? vip_key_of(key) : key}, std::string{value}});

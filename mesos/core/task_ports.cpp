@@ -4,9 +4,11 @@
 #include <utility>
 
 #include "base/app_name.hpp"
+#include "base/canary_label.hpp"
 #include "base/external_vip.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
+#include "mesos/core/canary_labels.hpp"
 #include "mesos/core/task_info.hpp"
 #include "mesos/core/vip_label.hpp"
 
@@ -32,18 +34,20 @@ class PortJoiner {
  public:
   PortJoiner(const TaskInfo& info, const std::vector<IpAddress>& agent,
              const std::string& framework_name, const std::string& task_id, Problems* problems,
-             VipReader& vips)
+             VipReader& vips, Labels* canaries)
       : info_{info},
         agent_{agent},
         framework_name_{framework_name},
         task_id_{task_id},
         problems_{problems},
         vips_{vips},
+        canaries_{canaries},
         // A pod's mappings are not in its own container but in its statuses.
         mappings_{info.container_mappings.empty() ? info.status_mappings : info.container_mappings},
         host_network_{uses_host_network()} {}
 
   std::vector<TaskPort> join() {
+    for (const std::string& error : canary_labels_.errors()) complain("vip_policy", {}, error);
     drafts_.reserve(info_.ports.size() + info_.chosen_vips.size());
     for (const DeclaredPort& declared : info_.ports) add_declared(declared);
     if (!info_.chosen_vips.empty()) {
@@ -178,7 +182,8 @@ class PortJoiner {
       const VipPolicy policy =
           said == declared.policies.end() ? VipPolicy{} : policy_of(said->value, part);
       for (const Protocol protocol : draft.protocols) {
-        add_vip(draft, vip.value, {protocol, policy}, part);
+        add_vip(draft, vip.value,
+                {protocol, policy, canary_labels_.of_port_label(declared, vip.key)}, part);
       }
     }
     drafts_.push_back(std::move(draft));
@@ -259,6 +264,7 @@ class PortJoiner {
   struct How {
     Protocol protocol;
     VipPolicy policy;
+    CanaryLabels::Percent canary_percent;
   };
   void add_vip(Draft& draft, const std::string& value, const How& how, Part part) const {
     const auto& [vip, otherwise] = vips_.read(value, how.protocol, framework_name_);
@@ -278,6 +284,9 @@ class PortJoiner {
       }
       draft.port.vips.push_back(*vip);
       draft.port.vips.back().policy = how.policy;
+      if (how.canary_percent && canaries_ != nullptr) {
+        canaries_->emplace(canary_key(*vip), std::to_string(*how.canary_percent));
+      }
     } else {
       complain(
           "vip_label", part,
@@ -329,7 +338,8 @@ class PortJoiner {
     const auto said = std::ranges::find(info_.chosen_policies, vip.port, &ChosenPolicy::port);
     const VipPolicy policy =
         said == info_.chosen_policies.end() ? VipPolicy{} : policy_of(said->value, part);
-    add_vip(*draft, vip.value, {vip.protocol, policy}, part);
+    add_vip(*draft, vip.value, {vip.protocol, policy, canary_labels_.of_chosen_port(vip.port)},
+            part);
   }
 
   Draft* at_place(std::size_t index, const std::vector<Port>& ports, Protocol protocol) {
@@ -394,7 +404,7 @@ class PortJoiner {
       const VipPolicy policy =
           said == info_.policies.end() ? VipPolicy{} : policy_of(said->value, {});
       for (const Protocol protocol : draft.protocols) {
-        add_vip(draft, vip.value, {protocol, policy}, {});
+        add_vip(draft, vip.value, {protocol, policy, canary_labels_.of_task_label(vip.key)}, {});
       }
     }
   }
@@ -432,6 +442,8 @@ class PortJoiner {
   const std::string& task_id_;
   Problems* problems_;
   VipReader& vips_;
+  Labels* canaries_;
+  const CanaryLabels canary_labels_{info_};
   const std::vector<PortMapping>& mappings_;
   const bool host_network_;
   std::vector<Draft> drafts_;
@@ -441,8 +453,8 @@ class PortJoiner {
 
 std::vector<TaskPort> make_ports(const TaskInfo& info, const std::vector<IpAddress>& agent,
                                  const std::string& framework_name, const std::string& task_id,
-                                 Problems* problems, VipReader& vips) {
-  return PortJoiner{info, agent, framework_name, task_id, problems, vips}.join();
+                                 Problems* problems, VipReader& vips, Labels* canaries) {
+  return PortJoiner{info, agent, framework_name, task_id, problems, vips, canaries}.join();
 }
 
 }  // namespace muster::mesos

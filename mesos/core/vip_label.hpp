@@ -53,14 +53,15 @@ class VipReader {
 };
 
 /// Reads words between commas or spaces: `random`, `round_robin`, `source_hash`,
-/// `affinity=<n>s|m|h`, `locality=none|zone|node`, `slow_start=<n>s|m|h`, `eject=on|off`. Later
-/// words win. A word that cannot be read is left out and appended to `bad`; the others hold.
+/// `least_connections`, `affinity=<n>s|m|h`, `locality=none|zone|node`, `slow_start=<n>s|m|h`,
+/// `eject=on|off`. Later words win. A word that cannot be read is left out and appended to `bad`;
+/// the others hold.
 VipPolicy parse_vip_policy(std::string_view value, std::vector<std::string>& bad);
 
 /// What is said of a word in `bad`.
 inline constexpr std::string_view kPolicyWords =
-    "expected random, round_robin, source_hash, affinity=<1s to 24h>, locality=none|zone|node, "
-    "slow_start=<1s to 1h>, eject=on|off";
+    "expected random, round_robin, source_hash, least_connections, affinity=<1s to 24h>, "
+    "locality=none|zone|node, slow_start=<1s to 1h>, eject=on|off";
 
 /// True for a key that declares the policy of a VIP: `VIP_0_POLICY` that of `VIP_0`.
 bool is_policy_key(std::string_view key) noexcept;

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/assert.hpp"
+#include "base/canary_label.hpp"
 #include "base/cluster_delta.hpp"
 #include "base/rng.hpp"
 #include "lb/core/plan.hpp"
@@ -69,6 +70,12 @@ inline Task task(std::string id, std::vector<VipLabel> vips, std::vector<std::st
                .vips = std::move(vips)};
   for (const std::string& text : endpoints) one.endpoints.push_back(at(text));
   made.ports.push_back(std::move(one));
+  return made;
+}
+
+inline Task as_canary(Task made, long percent) {
+  made.edge_labels =
+      muster::Shared{Labels{{canary_key(made.ports[0].vips[0]), std::to_string(percent)}}};
   return made;
 }
 

@@ -46,6 +46,8 @@ class IpvsDriver final : public Driver {
 
   Result<Capabilities> open(const DriverConfig& config) override;
   Result<KernelState> read() override;
+  PolicyChoice choose_policy(Policy requested, bool is_split) const override;
+  std::optional<OpenCounts> read_open_connections(const Vip& vip) override;
   void adopt(const KernelState& state) override;
   Result<void> apply(const Transaction& transaction) override;
   Result<std::size_t> publish_routes(const RouteSources& sources) override;
@@ -140,11 +142,29 @@ constexpr std::uint32_t kNetworkMtu = 1'500;
 }  // namespace
 
 Policy IpvsDriver::policy_of(std::string_view scheduler) const {
-  for (const Policy policy : {Policy::random, Policy::round_robin, Policy::source_hash}) {
+  for (const Policy policy :
+       {Policy::random, Policy::round_robin, Policy::source_hash, Policy::least_connections}) {
     if (scheduler == scheduler_of(policy)) return policy;
   }
   // None of ours: whatever is wanted differs from what no selector of ours has, and is put right.
-  return config_.policy == Policy::random ? Policy::round_robin : Policy::random;
+  return config_.policy == Policy::round_robin ? Policy::random : Policy::round_robin;
+}
+
+/// Returns the policy that read() reports for the needed scheduler. The weights of `wlc` divide the
+/// open connections instead of the new ones, so a canary needs `wrr`.
+PolicyChoice IpvsDriver::choose_policy(Policy requested, bool is_split) const {
+  if (!is_split || requested == Policy::source_hash) return {policy_of(scheduler_of(requested))};
+  return {policy_of("wrr"),
+          requested == Policy::round_robin ? "" : "IPVS needs its wrr scheduler for a canary"};
+}
+
+std::optional<OpenCounts> IpvsDriver::read_open_connections(const Vip& vip) {
+  if (!ipvs_) return std::nullopt;
+  const auto destinations = ipvs_->destinations(vip);
+  if (!destinations) return std::nullopt;
+  OpenCounts counts;
+  for (const ipvs::Destination& one : *destinations) counts.emplace(one.endpoint, one.active);
+  return counts;
 }
 
 /// The guard that was asked for, or the first that can be had.

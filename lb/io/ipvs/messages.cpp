@@ -149,6 +149,8 @@ std::string_view scheduler_for(Policy policy, std::string_view for_random) {
       return for_random == "wrr" ? "rr" : "wrr";
     case Policy::source_hash:
       return for_random == "mh" ? "sh" : "mh";
+    case Policy::least_connections:
+      return "wlc";
   }
   return for_random;
 }

@@ -46,8 +46,8 @@ struct Change {
   std::uint32_t weight = 0;
 };
 
-/// Returns the scheduler that implements a policy. Each policy has a different one, so that the
-/// policy can be read back from the kernel. `for_random` is the configured scheduler.
+/// Returns the scheduler that implements a policy. `for_random` is the configured scheduler. Only
+/// least_connections may share it, so that the policy can be read back from the kernel.
 std::string_view scheduler_for(Policy policy, std::string_view for_random);
 
 /// Returns the command that makes a missing scheduler available.

@@ -20,6 +20,7 @@
 #include "base/prefix.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
+#include "lb/core/connection_sample.hpp"
 #include "lb/core/forward.hpp"
 #include "lb/core/plan.hpp"
 #include "lb/core/range_conflicts.hpp"
@@ -101,6 +102,16 @@ struct SizeClass {
   friend auto operator<=>(const SizeClass&, const SizeClass&) = default;
 };
 
+/// The VIPs whose connections the nft driver counts. A family has an entry if its table has the
+/// rules for that.
+using CountedVips = std::map<Family, std::set<Vip>>;
+
+/// How a driver implements a requested policy.
+struct PolicyChoice {
+  Policy policy = Policy::random;  // for the Selector
+  std::string_view note = {};      // a literal that explains a difference which users can notice
+};
+
 /// What is there of ours.
 struct KernelState {
   enum class Schema : std::uint8_t { absent, current, other };
@@ -121,6 +132,7 @@ struct KernelState {
     virtual ~Own() = default;
   };
   std::shared_ptr<Own> own = {};
+  CountedVips counted_vips = {};
 };
 
 /// One all-or-nothing change. Hairpin entries and slots may come in any order within it.
@@ -227,6 +239,19 @@ class Driver {
   /// Returns the slots that have counted anything, in any order. This costs far less than read().
   /// A slot may be missing or repeated while the table changes.
   virtual Result<std::vector<SlotCount>> read_counts() { return std::vector<SlotCount>{}; }
+
+  /// `is_split`: the weights must divide the new connections between a canary and the main app.
+  virtual PolicyChoice choose_policy(Policy requested, bool /*is_split*/) const {
+    if (requested != Policy::least_connections) return {requested};
+    return {Policy::random, "least_connections needs the nft or ipvs driver"};
+  }
+
+  /// Returns true while a VIP's weights depend on sample_connections().
+  virtual bool needs_samples() const { return false; }
+  /// Runs on the thread of read().
+  virtual Result<ConnectionSamples> sample_connections() { return ConnectionSamples{}; }
+  /// Asks a kernel that implements least connections itself. Control thread.
+  virtual std::optional<OpenCounts> read_open_connections(const Vip&) { return std::nullopt; }
 
   /// Returns the final counter values of the slots that apply() has replaced or dropped since the
   /// last call. Call it after each read, on the reading thread.

@@ -22,6 +22,7 @@
 #include "lb/io/kernel/unanswered.hpp"
 #include "lb/io/nft/address_vips.hpp"
 #include "lb/io/nft/affinity.hpp"
+#include "lb/io/nft/counted_vips.hpp"
 #include "lb/io/nft/counter_pacer.hpp"
 #include "lb/io/nft/elements.hpp"
 #include "lb/io/nft/final_counts.hpp"
@@ -56,9 +57,17 @@ class NftDriver final : public Driver {
     const std::scoped_lock lock{removed_mutex_};
     return removed_.take();
   }
+  PolicyChoice choose_policy(Policy requested, bool) const override { return {requested}; }
+  bool needs_samples() const override { return !counted_vips_.empty(); }
+  Result<ConnectionSamples> sample_connections() override {
+    auto samples = nft::sample_connections(*worker_nft_, config_.table);
+    if (!samples) return abandon_response(samples.error());
+    return samples;
+  }
   void adopt(const KernelState& state) override {
     for (auto& [family, vips] : address_vips_) vips.reset(state.vips);
     classes_ = state.classes;
+    counted_vips_ = state.counted_vips;
     vip_count_ = state.vips.size();
     untouched_ = state.is_confirmed;
   }
@@ -120,6 +129,7 @@ class NftDriver final : public Driver {
   bool syn_failover_ = true;
   bool events_ = true;
   std::set<SizeClass> classes_;
+  CountedVips counted_vips_;
   std::optional<netlink::Socket> nft_;
   std::optional<netlink::Socket> routes_;
   std::optional<netlink::Socket> worker_nft_;  // the other thread's
@@ -314,6 +324,9 @@ Result<nft::TableChange> NftDriver::repair_rules(netlink::Socket& socket, Family
     }
     nft::write_schema(out, socket, schema_of(family));
     redeclare_optional_rules(out, socket, schema_of(family));
+    if (nft::has_counting_rules(socket, schema_of(family))) {
+      nft::write_counting_rules(out, socket, schema_of(family));
+    }
     std::set<SizeClass> written;
     for (const SizeClass& size_class : elements.classes()) {
       const bool first = !nft::has_affinity(written, family, size_class.protocol);
@@ -358,6 +371,9 @@ Result<KernelState> NftDriver::read_tables() {
   if (!intact) return other;
   for (const Family family : kFamilies) {
     if (!nft::has_outside_ports(socket, schema_of(family), state.vips)) return other;
+    if (only_vip_) continue;
+    const auto read = nft::read_counted_vips(socket, schema_of(family), state);
+    if (!read) return read.error();
   }
   return state;
 }
@@ -479,7 +495,11 @@ Result<void> NftDriver::commit_commands(netlink::Writer& out, std::span<const Co
   const bool echo = nft::should_echo_removals(*nft_, commands);
   nft::write_commands(out, *nft_, config_.table, commands, echo);
   const std::scoped_lock lock{removed_mutex_};
-  if (commands.size() >= nft::kNoticedCommands) {
+  // An unnoticed commit reports any concurrent transaction as a foreign change. Weights change too
+  // often for that.
+  const auto adds_vip = [](const Command& one) { return std::holds_alternative<PutSelector>(one); };
+  if (commands.size() >= nft::kNoticedCommands &&
+      (!needs_samples() || std::ranges::any_of(commands, adds_vip))) {
     return nft::commit_unnoticed(*nft_, out, *monitor_, echo ? &removed_ : nullptr);
   }
   return echo ? nft::commit_with_echo(*nft_, out, removed_) : nft::commit(*nft_, out);
@@ -565,10 +585,19 @@ Result<void> NftDriver::apply_after(std::span<const Command> orphan_drops,
     nft::write_class(out, *nft_, schema_of(size_class.family), size_class, first);
   }
   if (const auto done = add_optional_rules(out, transaction); !done) return done;
+  const CountedVips none;
+  std::vector<nft::CountedVipsChange> counted_changes;
+  for (const Family family : kFamilies) {
+    counted_changes.emplace_back(transaction.reset ? none : counted_vips_, family,
+                                 transaction.commands);
+    counted_changes.back().write(out, *nft_, schema_of(family));
+  }
   auto done = commit_commands(out, transaction.commands);
   detail_ = nft_->detail();
   if (!done) return done;
   classes_ = std::move(classes);
+  if (transaction.reset) counted_vips_.clear();
+  for (const auto& change : counted_changes) change.apply_to(counted_vips_);
   track_vips(transaction);
   return done;
 }

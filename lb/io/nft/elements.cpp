@@ -82,7 +82,8 @@ class Sorter {
     in(Set::slots, vip).removed.push_back({key(vip).host(index), std::nullopt});
   }
   void put_selector(const Vip& vip, const Selector& selector) {
-    in(Set::vips, vip).added.push_back({key(vip), Fields{}.host(class_id(selector))});
+    in(Set::vips, vip)
+        .added.push_back({key(vip), Fields{}.host(class_id(class_selector(selector)))});
   }
 
   Changes& changes_;
@@ -144,7 +145,7 @@ void write_commands(netlink::Writer& out, netlink::Socket& socket, std::string_v
 std::set<SizeClass> classes_of(std::span<const Command> commands) {
   std::set<SizeClass> classes;
   const auto use = [&classes](const Vip& vip, const Selector& selector) {
-    classes.insert({vip.endpoint.address.family(), vip.protocol, selector});
+    classes.insert({vip.endpoint.address.family(), vip.protocol, class_selector(selector)});
   };
   for (const Command& command : commands) {
     if (const auto* put = std::get_if<PutSelector>(&command)) use(put->vip, put->selector);

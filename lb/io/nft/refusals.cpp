@@ -32,18 +32,22 @@ void VipTableWriter::counting_refusal_chain(std::string_view name) {
   rule(name, [this] { jump(NFT_GOTO, "send_refusal"); });
 }
 
-/// The counter is part of the rule, because Linux 5.10 ignores that of a dynamic set.
 void VipTableWriter::count_refusals(std::string_view chain, Protocol protocol) {
   rule(chain, [&] {
     load_client(protocol);
-    expression("dynset", [&] {
-      out_.text(NFTA_DYNSET_SET_NAME, refusals_name(protocol));
-      out_.u32_be(NFTA_DYNSET_OP, NFT_DYNSET_OP_UPDATE);
-      out_.u32_be(NFTA_DYNSET_SREG_KEY, kReg);
-      out_.nest(NFTA_DYNSET_EXPR, [this] {
-        out_.text(NFTA_EXPR_NAME, "counter");
-        out_.nest(NFTA_EXPR_DATA, [] {});
-      });
+    count_in(refusals_name(protocol));
+  });
+}
+
+/// The counter is part of the rule, because Linux 5.10 ignores that of a dynamic set.
+void VipTableWriter::count_in(std::string_view set) {
+  expression("dynset", [&] {
+    out_.text(NFTA_DYNSET_SET_NAME, set);
+    out_.u32_be(NFTA_DYNSET_OP, NFT_DYNSET_OP_UPDATE);
+    out_.u32_be(NFTA_DYNSET_SREG_KEY, kReg);
+    out_.nest(NFTA_DYNSET_EXPR, [this] {
+      out_.text(NFTA_EXPR_NAME, "counter");
+      out_.nest(NFTA_EXPR_DATA, [] {});
     });
   });
 }

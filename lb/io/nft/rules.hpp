@@ -48,6 +48,8 @@ class VipTableWriter : protected TableWriter {
   /// Writes a chain that refuses connections, and the sets that count them (read_refusals()).
   void counting_refusal_chain(std::string_view name);
   void count_refusals(std::string_view chain, Protocol protocol);
+  /// Counts the packet in the element of a dynamic set whose key begins at kReg.
+  void count_in(std::string_view set);
 };
 
 }  // namespace muster::lb::nft

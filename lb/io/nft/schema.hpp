@@ -37,6 +37,12 @@ inline constexpr std::string_view kBridgesSet = "bridges";
 /// The ports of VIPs outside the range. A port stays until the table is replaced.
 inline constexpr std::string_view kOutsidePortsSet = "outside_ports";
 
+/// Returns the selector of the size class that serves `selector`; see counted_vips.hpp.
+inline Selector class_selector(Selector selector) noexcept {
+  if (selector.policy == Policy::least_connections) selector.policy = Policy::random;
+  return selector;
+}
+
 /// How a selector is kept in `vips`: nft prints it as a traffic class in hex, affinity and policy
 /// (a digit each), a colon, the size.
 std::uint32_t class_id(const Selector& selector) noexcept;

@@ -1,0 +1,80 @@
+#include "mesos/core/canary_labels.hpp"
+
+#include <algorithm>
+
+#include "base/canary_label.hpp"
+#include "base/problems.hpp"
+#include "base/text.hpp"
+
+namespace muster::mesos {
+namespace {
+
+const KeyedValue* find_keyed(const std::vector<KeyedValue>& labels, std::string_view key) {
+  const auto found = std::ranges::find_if(
+      labels, [key](const KeyedValue& label) { return equals_ignoring_case(label.key, key); });
+  return found == labels.end() ? nullptr : &*found;
+}
+
+CanaryLabels::Percent percent_or_standby(std::string_view value) {
+  return parse_canary_percent(value).value_or(0);
+}
+
+}  // namespace
+
+std::optional<std::string_view> strip_canary_suffix(std::string_view key) {
+  constexpr std::string_view kSuffix = "_canary_percent";
+  if (key.size() <= kSuffix.size()) return std::nullopt;
+  const std::size_t stem = key.size() - kSuffix.size();
+  if (!equals_ignoring_case(key.substr(stem), kSuffix)) return std::nullopt;
+  return key.substr(0, stem);
+}
+
+CanaryLabels::CanaryLabels(const TaskInfo& info) : info_{info} {
+  for (const DeclaredPort& port : info.ports) {
+    for (const KeyedValue& label : port.canaries) {
+      check(label.key, label.value, find_keyed(port.vips, label.key) != nullptr);
+    }
+  }
+  for (const KeyedValue& label : info.canaries) {
+    const auto has_vip = [&label](const auto& owner) {
+      return find_keyed(owner.vips, label.key) != nullptr;
+    };
+    check(label.key, label.value, has_vip(info) || std::ranges::any_of(info.ports, has_vip));
+  }
+  for (const auto& [port, value] : info.chosen_canaries) {
+    check("vip_port" + (port.name.empty() ? std::to_string(port.index) : '_' + port.name), value,
+          std::ranges::count(info.chosen_vips, port, &ChosenVip::port) > 0);
+  }
+}
+
+void CanaryLabels::check(const std::string& vip_key, std::string_view value, bool has_vip) {
+  const std::string label = in_quotes(vip_key + "_CANARY_PERCENT");
+  if (!has_vip) {
+    fallback_ = 0;
+    errors_.push_back("the task is only a standby, because the label " + label +
+                      " has no matching VIP label " + in_quotes(vip_key) +
+                      "; rename or remove the canary label");
+  } else if (!parse_canary_percent(value)) {
+    errors_.push_back("the task is only a standby, because the label " + label +
+                      " has the invalid value " + in_quotes(value) +
+                      "; set an integer from 0 to 100");
+  }
+}
+
+CanaryLabels::Percent CanaryLabels::of_port_label(const DeclaredPort& port,
+                                                  std::string_view vip_key) const {
+  const KeyedValue* const label = find_keyed(port.canaries, vip_key);
+  return label != nullptr ? percent_or_standby(label->value) : of_task_label(vip_key);
+}
+
+CanaryLabels::Percent CanaryLabels::of_task_label(std::string_view vip_key) const {
+  const KeyedValue* const label = find_keyed(info_.canaries, vip_key);
+  return label != nullptr ? percent_or_standby(label->value) : fallback_;
+}
+
+CanaryLabels::Percent CanaryLabels::of_chosen_port(const PortChoice& port) const {
+  const auto label = std::ranges::find(info_.chosen_canaries, port, &ChosenPolicy::port);
+  return label != info_.chosen_canaries.end() ? percent_or_standby(label->value) : fallback_;
+}
+
+}  // namespace muster::mesos

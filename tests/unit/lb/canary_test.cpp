@@ -1,0 +1,143 @@
+#include "lb/core/canary.hpp"
+
+#include <cmath>
+#include <vector>
+
+#include <doctest/doctest.h>
+
+#include "lb/core/vip_status.hpp"
+#include "lb/core/vip_table.hpp"
+#include "tests/support/lb_samples.hpp"
+#include "tests/support/seeds.hpp"
+
+namespace muster::lb {
+namespace {
+
+using namespace testing;
+using Percents = std::vector<long>;
+constexpr long kMain = -1;
+
+/// A VIP with one task for each of `labels`.
+struct SplitVip {
+  explicit SplitVip(const Percents& labels, const VipPolicy& policy = {}) {
+    VipLabel label = literal("11.0.0.1", 80);
+    label.policy = policy;
+    ClusterDelta delta;
+    for (std::size_t i = 0; i < labels.size(); ++i) {
+      const Task one = task(std::to_string(i), {label}, {to_string(backend(i))});
+      tasks.push_back(labels[i] == kMain ? one : as_canary(one, labels[i]));
+      delta.tasks.push_back(added(tasks.back()));
+    }
+    table.apply(delta);
+  }
+  static Endpoint backend(std::size_t index) { return {ip("10.0.0.1"), port(index + 1)}; }
+
+  void edit(std::size_t index, const auto& change) {
+    const Task before = tasks[index];
+    change(tasks[index]);
+    ClusterDelta delta;
+    delta.tasks.push_back(changed(before, tasks[index]));
+    table.apply(delta);
+  }
+  void probe(std::size_t index, ProbeResult result) {
+    now += Duration{60'000};
+    table.failed(vip, backend(index), now);
+    table.take_due_probes(now);
+    table.record_probe(vip, backend(index), result, now);
+  }
+  Percents shares() const {
+    Percents found;
+    for (const auto& one : planned_status(table, vip).backends)
+      found.push_back(std::lround(100 * one.share));
+    return found;
+  }
+
+  Vip vip = tcp("11.0.0.1:80");
+  VipTable table;
+  std::vector<Task> tasks;
+  TimePoint now;
+};
+
+TEST_CASE("canary: the labels determine the shares") {
+  CHECK(SplitVip{{kMain, kMain, 10}}.shares() == Percents{45, 45, 10});
+  CHECK(SplitVip{{kMain, 10, 10}}.shares() == Percents{90, 5, 5});
+  CHECK(SplitVip{{kMain, 0}}.shares() == Percents{100, 0});
+  CHECK(SplitVip{{kMain, 100}}.shares() == Percents{0, 100});
+  CHECK(SplitVip{{kMain, 10, 0}}.shares() == Percents{90, 10, 0});
+  CHECK(SplitVip{{10, 0}}.shares() == Percents{100, 0});
+  CHECK(SplitVip{{0, 0}}.shares() == Percents{50, 50});
+  CHECK(SplitVip{{kMain, 10, 60}}.shares() == Percents{90, 5, 5});
+  CHECK(SplitVip{{kMain, 10, 60, 60}}.shares() == Percents{40, 20, 20, 20});
+}
+
+TEST_CASE("canary: the share does not depend on the numbers of tasks") {
+  for_each_seed(60, [](std::uint64_t seed) {
+    MUSTER_SHOW_SEED(seed);
+    Rng rng{seed};
+    const std::size_t mains = 1 + rng.below(60);
+    const auto percent = static_cast<long>(1 + rng.below(99));
+    Percents labels(mains, kMain);
+    labels.resize(mains + 1 + rng.below(20), percent);
+    const SplitVip split{labels};
+    Service wanted = split.table.desired(split.vip).value_or(Service{.vip = split.vip});
+    apply_split(wanted);
+    REQUIRE(is_size_class(wanted.slot_count));
+    const Slots slots = fit_slots({}, wanted.backends, wanted.slot_count);
+    const auto to_canary = std::ranges::count_if(
+        slots, [&](const Endpoint& one) { return one.port.number() > mains; });
+    CHECK(std::abs(100 * static_cast<double>(to_canary) / wanted.slot_count -
+                   static_cast<double>(percent)) < 0.05);
+    CHECK(std::set<Endpoint>(slots.begin(), slots.end()).size() == labels.size());
+  });
+}
+
+TEST_CASE("canary: a standby serves only while no task of the main app can") {
+  SplitVip split{{kMain, kMain, kMain, 0}};
+  CHECK(split.table.standby(split.vip) == std::vector{SplitVip::backend(3)});
+  std::function<void(std::size_t, bool)> set_failing;
+  SUBCASE("unhealthy") {
+    set_failing = [&](std::size_t index, bool fails) {
+      split.edit(index,
+                 [fails](Task& one) { one.health = fails ? Health::unhealthy : Health::healthy; });
+    };
+  }
+  SUBCASE("refusing") {
+    set_failing = [&](std::size_t index, bool fails) {
+      split.probe(index, fails ? ProbeResult::refused : ProbeResult::accepted);
+    };
+  }
+  SUBCASE("timing out") {
+    set_failing = [&](std::size_t index, bool fails) {
+      split.probe(index, fails ? ProbeResult::timed_out : ProbeResult::accepted);
+    };
+  }
+  set_failing(0, true);
+  set_failing(1, true);
+  CHECK(split.shares() == Percents{0, 0, 100, 0});
+  set_failing(2, true);
+  CHECK(split.shares() == Percents{0, 0, 0, 100});
+  set_failing(0, false);
+  CHECK(split.shares() == Percents{100, 0, 0, 0});
+}
+
+TEST_CASE("canary: one lost SYN does not fail over, and other VIPs keep their ejection rules") {
+  SplitVip standby{{kMain, 0}};
+  standby.probe(0, ProbeResult::accepted);
+  CHECK(standby.shares() == Percents{100, 0});
+  SplitVip without_ejection{{kMain, 0}, {.eject = false}};
+  without_ejection.probe(0, ProbeResult::timed_out);
+  CHECK(without_ejection.shares() == Percents{100, 0});
+  SplitVip plain{{kMain, kMain}};
+  plain.probe(0, ProbeResult::timed_out);
+  CHECK(plain.shares() == Percents{50, 50});
+}
+
+TEST_CASE("canary: locality applies within each app") {
+  SplitVip split{{kMain, 10, 10}, {.locality = VipPolicy::Locality::node}};
+  split.table.set_node({ip("10.9.0.1")});
+  split.edit(2, [](Task& one) { one.agent_addresses = {ip("10.9.0.1")}; });
+  CHECK(split.shares() == Percents{90, 0, 10});
+}
+
+}  // namespace
+}  // namespace muster::lb

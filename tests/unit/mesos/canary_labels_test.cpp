@@ -1,0 +1,50 @@
+#include <string>
+#include <vector>
+
+#include <doctest/doctest.h>
+
+#include "base/canary_label.hpp"
+#include "mesos/core/packed_task.hpp"
+#include "mesos/core/task_labels.hpp"
+
+namespace muster::mesos {
+namespace {
+
+/// Returns the canary percentage of a task with one port, followed by the kinds of its problems.
+std::string canary_of(const std::vector<KeyedValue>& task_labels) {
+  TaskInfo info;
+  info.state = TaskState::running;
+  info.host_ports = {*Port::from(31000)};
+  for (const auto& [key, value] : task_labels)
+    REQUIRE(parse_task_label(key, value, info).what.empty());
+  Problems problems;
+  Framework framework;
+  framework.name = "other";
+  const Task task = make_task({FrameworkId{"f"}, TaskId{"web-1"}}, PackedTask{info}.unpack(), {},
+                              framework, &problems);
+  const auto percent = canary_percent_of(task, task.ports.at(0).vips.at(0));
+  std::string text = percent ? std::to_string(*percent) : "main";
+  for (const Problem& problem : problems.kept()) text += ' ' + problem.kind;
+  return text;
+}
+
+TEST_CASE("an invalid canary label is reported, and makes the task a standby") {
+  for (const char* value : {"", "ten", "101", "266", "-1", "0.5", "1 0", "%", "/web:80"}) {
+    CAPTURE(value);
+    CHECK(canary_of({{"VIP_0", "/web:80"}, {"VIP_0_CANARY_PERCENT", value}}) == "0 vip_policy");
+  }
+  CHECK(canary_of({{"VIP_0", "/web:80"}, {"VIP_1_CANARY_PERCENT", "10"}}) == "0 vip_policy");
+  CHECK(canary_of({{"vip_port0", "tcp://web:80"}, {"vip_port1_canary_percent", "10"}}) ==
+        "0 vip_policy");
+}
+
+TEST_CASE("canary labels accept spaces, a percent sign and any letter case") {
+  CHECK(canary_of({{"VIP_0", "/web:80"}}) == "main");
+  for (const char* value : {"10", " 10\r\n", "10%", "10 %", "010"}) {
+    CHECK(canary_of({{"VIP_0", "/web:80"}, {"vip_0_Canary_Percent", value}}) == "10");
+  }
+  CHECK(canary_of({{"vip_port0", "tcp://web:80"}, {"vip_port0_canary_percent", "100"}}) == "100");
+}
+
+}  // namespace
+}  // namespace muster::mesos
