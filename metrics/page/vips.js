@@ -19,12 +19,12 @@ const kEmptyMessages = {
 };
 
 function backendRow() {
-  const cells = ['mono', '', '', '', 'num', 'num'].map((name) => make('td', {class: name}));
+  const cells = ['mono', '', '', '', 'num', 'num', 'num', 'num'].map((name) => make('td', {class: name}));
   const link = make('a');
   cells[3].append(link);
   return {
     element: make('tr', {}, ...cells),
-    update({backend, connections, perSecond}) {
+    update({backend, live, perSecond}) {
       const {task} = backend;
       setText(cells[0], String(backend.endpoint || '–'));
       setAttr(cells[1], 'class', backend.reason === 'ok' ? '' : 'state-drain');
@@ -37,7 +37,10 @@ function backendRow() {
       else
         link.removeAttribute('href');
       setText(cells[4], rate(perSecond));
-      setText(cells[5], count(connections));
+      setText(cells[5], count(live?.connections));
+      const share = live?.share ?? backend.share;
+      setText(cells[6], Number.isFinite(share) ? `${(100 * share).toFixed(1)}%` : '–');
+      setText(cells[7], count(live?.open_connections ?? backend.open_connections));
     },
   };
 }
@@ -59,17 +62,18 @@ function vipDetails(rates, loadReports) {
           'thead', {},
           make(
               'tr', {}, ...['Backend', 'State', 'Reason', 'Task'].map((text) => make('th', {scope: 'col'}, text)),
-              ...['Connections/s', 'Total'].map((text) => make('th', {scope: 'col', class: 'num'}, text)))),
+              ...['Connections/s', 'Total', 'Share', 'Open'].map(
+                  (text) => make('th', {scope: 'col', class: 'num'}, text)))),
       body);
   const list = new List(body, backendRow);
   let reports = [], loadedFor = null, loadedAt = 0, current = null;
 
   const draw = () => {
-    const {vip} = current, counts = new Map(backendsOf(vip).map(({endpoint, connections}) => [endpoint, connections]));
+    const {vip} = current, latest = new Map(backendsOf(vip).map((backend) => [backend.endpoint, backend]));
     const rows =
         reports.flatMap(({backends}) => backends).map((backend) => ({
                                                         backend,
-                                                        connections: counts.get(backend.endpoint),
+                                                        live: latest.get(backend.endpoint),
                                                         perSecond: rates.of(`${vipKey(vip)} ${backend.endpoint}`)
                                                       }));
     list.show(
