@@ -26,6 +26,9 @@ class DcosDnsImporter {
     out_.line("# Generated from the DC/OS DNS configuration.");
     out_.line("[mesos]");
     write_masters();
+    out_.line("\n[lb]");
+    out_.line("# dcos-net balances by open connections, which protects clients from a slow task.");
+    out_.set("algorithm", toml_string("least_connections"));
     out_.line("\n[dns]");
     write_listen();
     out_.line("# Prefer the Mesos agent's address to the container's, as Mesos-DNS does on DC/OS.");
