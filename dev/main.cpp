@@ -284,6 +284,8 @@ class CommandLine {
         ->type_name("FILE");
     serve->add_option("--delay-ms", serve_.delay_ms, "Delay each HTTP response")
         ->type_name("MILLISECONDS");
+    serve->add_option("--delay-file", serve_.delay_file, "Delay only while this file exists")
+        ->type_name("FILE");
     serve
         ->add_option("--linger", serve_.linger_seconds,
                      "Keep accepting connections for this long after SIGTERM")

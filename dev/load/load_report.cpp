@@ -4,6 +4,7 @@
 #include <cmath>
 #include <cstdio>
 #include <ctime>
+#include <numeric>
 
 #include "dev/json_writer.hpp"
 #include "dev/terminal.hpp"
@@ -133,6 +134,8 @@ std::string LoadReport::json(double rate, double seconds) const {
   kinds(out, "failed_before_connect", failed_before_, kinds_before_);
   kinds(out, "failed_after_connect", failed_after_, kinds_after_);
   out.begin_object("latency_ms").number("p50", rounded(percentile(0.5)));
+  const double total_ms = std::accumulate(latencies_ms_.begin(), latencies_ms_.end(), 0.0);
+  out.number("mean", rounded(answered_ == 0 ? 0 : total_ms / static_cast<double>(answered_)));
   out.number("p99", rounded(percentile(0.99))).number("max", rounded(percentile(1))).end_object();
   out.number("dns_ms_mean", rounded(sent_ == 0 ? 0 : dns_ms_ / static_cast<double>(sent_)));
   out.begin_object("answers_by_task");

@@ -112,7 +112,8 @@ class Server {
       stream.expires_after(draining_ ? kDrain : kClientIdle);
       const auto [read_error, octets] = co_await http::async_read(stream, buffer, parser, kToken);
       if (read_error) co_return;
-      if (options_.delay_ms > 0) {
+      if (options_.delay_ms > 0 &&
+          (options_.delay_file.empty() || ::access(options_.delay_file.c_str(), F_OK) == 0)) {
         asio::steady_timer pause{io_, std::chrono::milliseconds{options_.delay_ms}};
         co_await pause.async_wait(asio::use_awaitable);
       }

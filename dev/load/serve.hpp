@@ -12,7 +12,8 @@ struct ServeOptions {
   std::string text;
   /// /health answers 200 while this file exists; without it always.
   std::string health_file;
-  unsigned delay_ms = 0;  // before each HTTP answer
+  unsigned delay_ms = 0;   // before each HTTP answer
+  std::string delay_file;  // if set, the delay applies only while this file exists
   /// Once asked to end it takes new connections for so long, as apps do whose clients take their
   /// time to learn that they go.
   unsigned linger_seconds = 0;
