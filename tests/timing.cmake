@@ -6,7 +6,7 @@ set(lb_cases
   "a VIP's open connections, their bytes and the time to connect are shown"
   "whoever looks sees the connections of this moment")
 list(TRANSFORM lb_cases PREPEND "bpf:" OUTPUT_VARIABLE bpf_cases)
-set_tests_properties(
+set(timing_cases
   ${lb_cases} ${bpf_cases}
   "a few foreign flushes in a row are each mended at once, and a stream of them is not"
   "flushed iptables rules for IPVS are restored within 2 s"
@@ -19,8 +19,8 @@ set_tests_properties(
   # mesos
   "connection attempts alternate between IPv4 and IPv6"
   "all addresses are tried within the timeout, however many there are"
-  "an unresponsive or refusing address does not use up the connect timeout"
-  PROPERTIES LABELS timing)
+  "an unresponsive or refusing address does not use up the connect timeout")
+set_tests_properties(${timing_cases} PROPERTIES LABELS timing)
 
 # This case can time out on an overloaded machine, so it claims a whole core (see test_slots in common.sh), or runs alone.
 set(load_sensitive "many namespaces are served, and a change reaches them all")
