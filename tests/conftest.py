@@ -87,9 +87,9 @@ def pytest_runtest_makereport(item, call):
     report = (yield).get_result()
     if report.failed:
         report.sections.extend(watched_logs())
-        if not (call.excinfo and is_timeout(call.excinfo.value)):
-            # For tools/run-ctest. The line is flushed, because CTest may kill a teardown that hangs.
-            item.config.pluginmanager.get_plugin("terminalreporter").write(f"\nWRONG RESULT: {item.nodeid}\n", flush=True)
+        result = "TIMED OUT" if call.excinfo and is_timeout(call.excinfo.value) else "WRONG RESULT"
+        # For tools/run-ctest. The line is flushed, because CTest may kill a teardown that hangs.
+        item.config.pluginmanager.get_plugin("terminalreporter").write(f"\n{result}: {item.nodeid}\n", flush=True)
 
 
 def skip_reasons(terminal):

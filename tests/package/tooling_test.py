@@ -2,6 +2,7 @@
 """Tests the installation, build and test scripts, and the skip statuses of tests: tooling_test.py SKIP-SAMPLES"""
 import os
 import pathlib
+import runpy
 import shutil
 import subprocess
 import sys
@@ -164,7 +165,7 @@ class Sudo(unittest.TestCase):
                 root = pathlib.Path(directory)
                 for name in ("build", "deploy", "tests"):
                     (root / name).mkdir()
-                for name in (script, "tests/common.sh", "tests/CMakeLists.txt"):
+                for name in (script, "tests/common.sh", "tests/CMakeLists.txt", "CMakePresets.json"):
                     shutil.copy(ROOT / name, root / name)
                 (root / "deploy/install-deps").symlink_to("/bin/false")  # ends the script at its first step
                 result = run(root / script, SUDO_UID=str(owner[0]), SUDO_GID=str(owner[1]))
@@ -266,6 +267,8 @@ def test_skips():
         output = self.pytest(source + "".join(f"def test_{name}():\n  {body}\n" for name, body in cases.items()), MUSTER_TIMING="1").stdout
         wrong = [line.partition("::test_")[2] for line in output.splitlines() if line.startswith("WRONG RESULT: ")]
         self.assertEqual(wrong, ["assertion", "invariant", "reset", "masked"], output)
+        timed_out = [line.partition("::test_")[2] for line in output.splitlines() if line.startswith("TIMED OUT: ")]
+        self.assertEqual(timed_out, ["timeout", "slow"], output)
 
     def test_skipped_module(self):
         result = self.pytest(self.SAMPLES + "skip('sample reason')")
@@ -308,7 +311,7 @@ class Lint(unittest.TestCase):
             self.assertIn("tests/café.py", run(root / "tests/lint", PATH=f"{root}/stubs:{os.environ['PATH']}").stdout)
 
 
-def write_tests_that_fail_once(directory, label, count=1, output="", then=0):
+def write_tests_that_fail_once(directory, label, count=1, output="TIMED OUT: sample", then=0):
     """Registers tests that print `output` and fail, and whose second attempt exits with `then`."""
     pathlib.Path(directory, "CTestTestfile.cmake").write_text("".join(
         f'add_test("sample (#{n})" sh -c "[ ! -e {n} ] || exit {then}; touch {n}; echo \'{output}\'; exit 1")\n'
@@ -361,7 +364,7 @@ class RunCtest(unittest.TestCase):
 
     def test_no_second_attempt_for_unit_tests_sanitizer_reports_or_three_failures(self):
         self.assertEqual(self.failing_once("unit"), (1, "tests: 0 passed, 1 failed, 0 skipped"))
-        self.assertEqual(self.failing_once("e2e", output="ERROR: AddressSanitizer"), (1, "tests: 0 passed, 1 failed, 0 skipped"))
+        self.assertEqual(self.failing_once("e2e", output="TIMED OUT: sample\nERROR: AddressSanitizer"), (1, "tests: 0 passed, 1 failed, 0 skipped"))
         self.assertEqual(self.failing_once("e2e", count=3), (1, "tests: 0 passed, 3 failed, 0 skipped"))
 
     def test_no_second_attempt_after_a_failed_assertion(self):
@@ -378,9 +381,17 @@ class RunCtest(unittest.TestCase):
         self.assertEqual(self.failing_once("timing", "timing", output=output, count=3)[0], 0)
         self.assertEqual(self.failing_once("scenario", output=output)[0], 1)
 
+    def test_ctests_limit_is_a_timeout_but_a_signal_or_a_silent_exit_is_not(self):
+        for failure, status in (("exec sleep 30", 0), ("echo TIMED OUT: sample; kill -KILL $$", 1), ("exit 1", 1)):
+            with self.subTest(failure), tempfile.TemporaryDirectory() as directory:
+                pathlib.Path(directory, "CTestTestfile.cmake").write_text(
+                    f'add_test(sample sh -c "[ ! -e ran ] || exit 0; : >ran; {failure}")\n'
+                    "set_tests_properties(sample PROPERTIES LABELS e2e TIMEOUT 3)\n")
+                self.assertEqual(run(ROOT / "tools/run-ctest", "tests", directory, MUSTER_LOG_DIR=directory).returncode, status)
+
     def test_flaky_results_are_kept_across_runs(self):
         with tempfile.TemporaryDirectory() as directory:
-            write_tests_that_fail_once(directory, "e2e", output="sample cause")
+            write_tests_that_fail_once(directory, "e2e", output="TIMED OUT: sample cause")
             for fails_first in (True, True, False):
                 if fails_first:
                     pathlib.Path(directory, "0").unlink(missing_ok=True)
@@ -389,6 +400,37 @@ class RunCtest(unittest.TestCase):
         self.assertEqual(result.returncode, 0)
         self.assertIn("2 sample (#0)", result.stdout)
         self.assertNotIn("FLAKY", result.stdout)
+
+
+class TimeoutDetection(unittest.TestCase):
+    TRACEBACK = 'Traceback (most recent call last):\n  File "a.py", line 1\n'
+    NODE_ERROR = "  failureType: 'testCodeFailure'\n  error: |-\n    "
+    CHECK = "a.cpp:1: ERROR: CHECK( {} ) is NOT correct!\n"
+
+    def assert_retried_in(self, stages, *outputs):
+        is_timeout = runpy.run_path(str(ROOT / "tools/run-ctest"))["is_timeout"]
+        for output in outputs:
+            with self.subTest(output):
+                self.assertEqual([stage for stage in ("tests", "timing") if is_timeout(stage, output)], stages)
+
+    def test_timeouts(self):
+        waits = ("eventually_reaches(a)", "node->wait_for_metric_at_least(a)", "fixture.until(a)")
+        self.assert_retried_in(["tests", "timing"], *map(self.CHECK.format, waits), "TIMED OUT: a\nFAILED      [100%]", "vm: timed out after 9 s",
+                               self.TRACEBACK + "testkit.checks.TimeLimitExceeded: a", self.NODE_ERROR + "click: Timeout 300ms exceeded.")
+
+    def test_unknown_failures(self):
+        self.assert_retried_in([], "", "2 incompatible changes", self.TRACEBACK + "KeyError: 1")
+
+    def test_timeout_with_another_failure(self):
+        others = ("  FAILED  /web responds", "    AssertionError [ERR_ASSERTION]: a", self.TRACEBACK + "KeyError: 1", self.NODE_ERROR + "a is null",
+                  "node1: muster died: Aborted", "critical: aborting after an unexpected exception")
+        self.assert_retried_in([], *(self.CHECK.format("eventually(a)") + other for other in others))
+
+    def test_checks_that_a_pause_fails(self):
+        checks = ("stats.alerts_raised == 0", "stats.verdicts == 0", "clients.succeeded > 200", "took <= 3s", "stats.worst_lateness < limit",
+                  "few < Duration{1000}", "Clock::now() - start < std::chrono::seconds{3}", "median < 1.5")
+        self.assert_retried_in(["timing"], *map(self.CHECK.format, checks))
+        self.assert_retried_in([], *map(self.CHECK.format, ("clients.failed == 0", "n->longest_batch <= kRecordsAtOnce", "bytes < count * 1500")))
 
 
 class Repeat(unittest.TestCase):

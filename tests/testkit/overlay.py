@@ -124,11 +124,12 @@ insecure = true
         self.process.send_signal(signal.SIGHUP)
 
     def stop(self) -> None:
-        """Stops the daemon if it runs. Raises an error if it ignores SIGTERM."""
+        """Stops the daemon if it runs. Raises an error if it has crashed or ignores SIGTERM."""
         if self.process:
             self.process.terminate()
             try:
-                self.process.wait(30)
+                status = self.process.wait(30)
+                assert -status not in (signal.SIGABRT, signal.SIGSEGV, signal.SIGBUS, signal.SIGILL, signal.SIGFPE), f"the daemon crashed: {status}"
             finally:
                 self.kill()
 

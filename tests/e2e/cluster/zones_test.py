@@ -7,7 +7,7 @@ from testkit import wait_until
 from testkit.cluster import Cluster, app
 from testkit.netns import Namespace
 from testkit.skips import skip
-from testkit.wan import TUN_DEVICE, large_record_app, lost_udp_requests, separate_site, switch_of, udp_echo_app, wan_link
+from testkit.wan import TUN_DEVICE, UDP_VIP, large_record_app, lost_udp_requests, separate_site, switch_of, udp_echo_app, wan_link
 
 NODES = 5
 DRIVER = os.environ.get("MUSTER_LB_DRIVER", "nft")
@@ -57,6 +57,12 @@ def member_status(cluster, observer, node):
     return next(member["status"] for member in cluster.get(observer, "/v1/nodes")["nodes"] if f"10.66.0.{node}:61420" in member["endpoints"])
 
 
+def udp_backend_hosts(cluster, node):
+    """Returns the hosts to which the node's kernel may send requests for UDP_VIP."""
+    backends = [backend for vip in cluster.get(node, "/v1/vips") if UDP_VIP[0] in vip["vip"] for backend in vip["backend"]]
+    return {backend["ip"] for backend in backends if backend["weight"] > 0 or backend["pending"]}
+
+
 def wait_for_large_app(cluster, nodes):
     for node in nodes:
         wait_until(lambda: "task large." in cluster.output(node, "curl", "-s", "-m", "5", "http://large.marathon.l4lb.thisdcos.directory/"),
@@ -72,7 +78,9 @@ def test_clients_use_the_reachable_backends_and_others_remain_last_resorts(clust
             client, others = side[0], set(cluster.nodes) - set(side)
             wait_until(lambda: all(member_status(cluster, client, node) == "host_down" for node in others), "the other side is down")
             namespace = Namespace(f"/proc/{daemon_pid(cluster, client)}/ns/net")
-            wait_until(lambda: lost_udp_requests(namespace, 40) == 0, f"node {client} loses no request", timeout=20)
+            wait_until(lambda: udp_backend_hosts(cluster, client) == {f"10.66.0.{node}" for node in side},
+                       f"node {client} uses the backends of its side", detail=lambda: udp_backend_hosts(cluster, client), timeout=20)
+            assert lost_udp_requests(namespace, 40, timeout=20) == 0
             assert cluster.backends(client, "single") == 1
             assert cluster.get(client, "/v1/status")["gossip"]["held_host_deaths"] == 0
             assert cluster.metric(client, "muster_cluster_held_host_deaths") == 0
