@@ -45,5 +45,5 @@ def missing_release_reason(version: str = LAST_RELEASE) -> str:
     if reason := missing_history_reason(version):
         return reason
     if version != LAST_RELEASE:
-        return "an older release is not built; `sudo tests/stage upgrades_full` builds and tests every release"
-    return f"the last release, {version}, is not built; `sudo tests/stage upgrades` builds it and runs the upgrade tests"
+        return "an older release is not built; `tests/released/build all` builds every release"
+    return f"the last release, {version}, is not built; `tests/released/build` builds it"
