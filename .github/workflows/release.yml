@@ -37,8 +37,8 @@ jobs:
         run: |
           grep -qF "project(muster VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt ||
             { echo "::error::CMakeLists.txt does not have the version of the tag $GITHUB_REF_NAME"; exit 1; }
-      - name: Build the packages
-        run: deploy/release "${MAINTAINER:?set this repository variable to NAME <ADDRESS>}" "$MUSTER_PACKAGES"
+      - name: Build the packages, and test their hardening
+        run: deploy/release --check "${MAINTAINER:?set this repository variable to NAME <ADDRESS>}" "$MUSTER_PACKAGES"
         env:
           MAINTAINER: ${{ vars.MAINTAINER }}
       - name: Test the packages
