@@ -27,16 +27,25 @@ constexpr double kForgetting = 0.0025;
 /// A correction that kMinShare cuts off carries over, up to this much. Otherwise, every sample that
 /// happens to see no connection to a hanging backend would raise its share.
 constexpr double kMaxCarriedCorrection = 0.5;
-/// Between large pools, a difference of less than this fraction must not cause extreme weights.
-constexpr double kPoolTolerance = 0.1;
+/// An older connection probably belongs to a pool, and says little about its backend's speed. Pools
+/// therefore change a share by at most kMaxPoolEffect. Otherwise, a new task would receive nearly
+/// everything, also in a burst and while the daemon is stopped.
+constexpr double kPooledSeconds = 10;
+constexpr double kMaxPoolEffect = 0.6;
+/// Multiplies the relative difference between pools. Small pools count as kSmallPool larger.
+constexpr double kPoolGain = 4;
+constexpr double kSmallPool = 10;
+/// A backend that fails this fraction of its attempts is not preferred for kSuspectSeconds.
+/// Ordinary packet loss stays below it.
+constexpr double kSuspectFraction = 0.25;
+constexpr double kSuspectSeconds = 10;
 /// A change reaches the kernel if it exceeds this many standard deviations of the random choice.
 constexpr double kNoiseThreshold = 0.6;
 /// A long-term share below this value indicates a slow backend.
 constexpr double kSlowShare = 0.75;
-/// A connection is not counted after this many mean lifetimes, because it may have ended without a
-/// packet. It always counts for kMinCountedSeconds.
+/// A pooled connection is not counted after this many mean lifetimes, because it may have ended
+/// without a packet.
 constexpr double kCountedLifetimes = 10;
-constexpr double kMinCountedSeconds = 10;
 /// The weight of the largest share. It is finer than any slot table.
 constexpr double kLargestWeight = 60'000;
 
@@ -115,22 +124,53 @@ void LeastConnections::count_open(const ConnectionSample& sample, double started
   closed_per_second_ += kSmoothing * (closed / seconds - closed_per_second_);
   for (Member& member : members_) {
     member.seconds_in_service += seconds;
-    const auto is_counted = [&](double age) {
-      // By Little's law, the mean lifetime is total / closed_per_second_.
-      return age <= member.seconds_in_service &&
-             (age <= kMinCountedSeconds || age * closed_per_second_ <= kCountedLifetimes * total);
-    };
-    member.open = 0;
+    member.suspect_seconds -= seconds;
+    member.open = member.pooled = 0;
     const auto ages = sample.ages_seconds.find(member.endpoint);
     if (ages == sample.ages_seconds.end()) continue;
-    member.open = static_cast<std::uint64_t>(std::ranges::count_if(ages->second, is_counted));
+    for (const double age : ages->second) {
+      const bool is_pooled = age >= kPooledSeconds;
+      // By Little's law, the mean lifetime is total / closed_per_second_.
+      const bool is_too_old = is_pooled && age * closed_per_second_ > kCountedLifetimes * total;
+      if (is_too_old || age > member.seconds_in_service) continue;
+      ++member.open;
+      if (is_pooled) ++member.pooled;
+    }
   }
+}
+
+void LeastConnections::level_pools(const Members& side) {
+  double mean = 0;
+  for (const Member* member : side) mean += static_cast<double>(member->pooled);
+  mean /= static_cast<double>(side.size());
+  for (Member* member : side) {
+    const double deficit = (mean - static_cast<double>(member->pooled)) / (mean + kSmallPool);
+    member->pool_factor = 1 + std::clamp(kPoolGain * deficit, -kMaxPoolEffect, kMaxPoolEffect);
+  }
+}
+
+/// Limits the share of each suspect backend to the mean of the others, and rescales all.
+void LeastConnections::cap_suspects(const Members& side) {
+  double sum = 0;
+  double others = 0;
+  for (const Member* member : side) {
+    if (member->suspect_seconds > 0) continue;
+    sum += member->share;
+    others += 1;
+  }
+  for (Member* member : side) {
+    if (member->suspect_seconds > 0 && others > 0)
+      member->share = std::min(member->share, sum / others);
+  }
+  scale_to_mean_of_one(side, &Member::share);
 }
 
 /// Computes the shares of one side. Returns true if they are worth a kernel update.
 bool LeastConnections::adjust(const Members& side, bool has_new_connections) {
+  level_pools(side);
   const auto load_of = [](const Member* member) {
-    return static_cast<double>(member->open + member->failures) / member->warmth;
+    return static_cast<double>(member->open - member->pooled + member->failures) /
+           (member->warmth * member->pool_factor);
   };
   const auto count = static_cast<double>(side.size());
   double rate = started_per_period_ / count;  // per backend
@@ -139,26 +179,33 @@ bool LeastConnections::adjust(const Members& side, bool has_new_connections) {
   }
   double mean_load = 0;
   for (const Member* member : side) mean_load += load_of(member) / count;
-  const double least_load = load_of(*std::ranges::min_element(side, {}, load_of));
-  const double scale = rate + 1 + kPoolTolerance * least_load;
+  const double scale = rate + 1;
   for (Member* member : side) {
+    if (static_cast<double>(member->failures) > kSuspectFraction * member->published * rate) {
+      member->suspect_seconds = kSuspectSeconds;
+    }
     const double correction = kLevelingGain * (mean_load - load_of(member)) / scale;
     const double ideal = member->base + correction - member->carried;
     member->share = std::max(kMinShare, ideal);
     if (has_new_connections)
       member->carried = std::min(kMaxCarriedCorrection, member->share - ideal);
   }
-  scale_to_mean_of_one(side, &Member::share);
+  cap_suspects(side);
 
   // Without new connections, a lasting imbalance says nothing about the backends' speed.
-  const double learning = has_new_connections ? kSmoothing * (rate + 1) / scale : 0;
+  const double learning = has_new_connections ? kSmoothing : 0;
+  for (Member* member : side) {
+    member->base += learning * (member->share - member->base) + kForgetting * (1 - member->base);
+    member->share *= member->pool_factor;
+  }
+  cap_suspects(side);
+
   bool is_significant = false;
   bool is_in_use = has_weights_;  // a single connection, such as a probe, changes nothing
   for (Member* member : side) {
-    member->base += learning * (member->share - member->base) + kForgetting * (1 - member->base);
     const double noise = std::sqrt(std::min(member->share, member->published) / scale);
     is_significant |= std::abs(member->share - member->published) > kNoiseThreshold * noise;
-    is_in_use |= load_of(member) > 1 || member->base < kSlowShare;
+    is_in_use |= member->open + member->failures > 1 || member->base < kSlowShare;
     member->failures = 0;
   }
   return is_significant && is_in_use;

@@ -23,8 +23,8 @@ class LeastConnections {
   /// Sets the value of ConnectionSample::attempts from which the next sample counts.
   void set_attempts(std::uint64_t attempts) noexcept { attempts_ = attempts; }
 
-  /// Counts a refused or unanswered attempt as an open connection in the next sample. Otherwise, a
-  /// failing backend would look idle and attract the traffic.
+  /// Notes a refused or unanswered attempt. A failing backend has no open connections, and would
+  /// otherwise attract the traffic.
   void record_failure(const Endpoint& backend);
 
   /// Takes a sample that is `elapsed` newer than the last one. Returns true if the weights changed.
@@ -50,7 +50,10 @@ class LeastConnections {
     double published = 1;  // the share that weigh() uses
     double carried = 0;    // the part of earlier reductions that the minimum share has prevented
     double seconds_in_service = std::numeric_limits<double>::infinity();
+    double pool_factor = 1;      // from its pooled connections; multiplies its share
+    double suspect_seconds = 0;  // the time for which its last failures still cap its share
     std::uint64_t open = 0;
+    std::uint64_t pooled = 0;  // the long-lived ones of `open`
     std::uint64_t failures = 0;
   };
   using Members = std::vector<Member*>;
@@ -61,6 +64,8 @@ class LeastConnections {
   void set_backends(const Service& service);
   void count_open(const ConnectionSample& sample, double started, double seconds);
   bool adjust(const Members& side, bool has_new_connections);
+  static void level_pools(const Members& side);
+  static void cap_suspects(const Members& side);
   static void scale_to_mean_of_one(const Members& side, double Member::*value);
 
   std::vector<Member> members_;  // sorted by endpoint

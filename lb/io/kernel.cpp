@@ -36,6 +36,8 @@ constexpr Duration kIdleNamespaceSamplePeriod{3000};
 /// of the changed VIPs.
 constexpr int kSamplePause = 40;
 constexpr std::chrono::microseconds kReweighCost{1};
+/// A longer period is logged.
+constexpr Duration kSlowSamplePeriod{5000};
 
 /// A UDP flow that began while rules were missing stays untranslated as long as its client sends.
 void schedule_udp_flush(Programmer& programmer, const std::vector<Vip>& vips) {
@@ -213,6 +215,11 @@ void Kernel::finish_sample(const Result<ConnectionSamples>& samples,
   const auto cost = cpu_time + kReweighCost * static_cast<std::int64_t>(slots);
   sample_due_ = now + std::max(is_idle_namespace ? kIdleNamespaceSamplePeriod : kSamplePeriod,
                                std::chrono::floor<Duration>(cost * kSamplePause));
+  if (cost * kSamplePause > kSlowSamplePeriod) {
+    shared_.log.warn(
+        line("least_connections reacts slowly, because it counts too many open connections; use "
+             "another policy for the VIPs with many long connections"));
+  }
   if (slots > 0) work();
   reweighed_slots_ += slots;
   if (reweighed_slots_ >= RemovedSlots::kMaxEntries / 2) {
@@ -225,8 +232,9 @@ void Kernel::finish_sample(const Result<ConnectionSamples>& samples,
 std::vector<Unanswered> Kernel::take_unanswered() {
   std::vector<Unanswered> failures = driver_->take_unanswered();
   for (const auto& [vip, backend] : failures) {
-    // Clients that network policy denies must not shift the traffic of the others.
-    if (programmer_.load().tracks(vip) && !shared_.table.is_protected(vip, backend)) {
+    if (!programmer_.load().tracks(vip)) continue;
+    // Network policy may have denied the client, so a protected backend must also fail its probes.
+    if (!shared_.table.is_protected(vip, backend) || shared_.table.faults(vip)[backend].fails) {
       programmer_.load().record_failure(vip, backend);
     }
   }

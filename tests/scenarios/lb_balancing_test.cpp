@@ -4,6 +4,7 @@
 
 #include <doctest/doctest.h>
 
+#include "lb/io/nft/counted_vips.hpp"
 #include "tests/scenarios/lb_firewall_commands.hpp"
 #include "tests/scenarios/lb_namespace_fixture.hpp"
 #include "tests/scenarios/lb_policy_fixture.hpp"
@@ -190,6 +191,23 @@ TEST_CASE(
   CHECK(eventually([&] { return !counts(); }));
   CHECK(status_of(node, kVip6).backends.at(0).share == doctest::Approx(0.5));
   app.check_held_connections();
+}
+
+TEST_CASE("least_connections: a full set drops no connection") {
+  MUSTER_NEEDS_NETNS();
+  MUSTER_EXCEPT_IPVS("counting rules");
+  const Topology net;
+  const auto server = net.serve("10.2.0.1:8080");
+  {
+    Node node{net.node, {}, weighing_driver()};
+    node.allocate(allocation("web.marathon", "11.0.0.1"));
+    node.add(with_policy(1, kLeast));
+  }
+  net.node.shell(
+      "{ echo 'add element ip muster open_connections {'; seq -f '11.0.0.9 . 80 . 10.2.0.9 . 80 . "
+      "%g,' 0 " +
+      std::to_string(lb::nft::kMaxCountedElements - 1) + "; echo '}'; } | nft -f -");
+  CHECK(answered_by("10.2.0.1:8080", net.client, kVip4, 10) == 10);
 }
 
 TEST_CASE("canary: three tasks receive their percentage, although the main app is busy") {

@@ -33,9 +33,6 @@ constexpr std::int32_t kCountPriority = -120;
 constexpr std::uint64_t kAttemptsMilliseconds = 60'000;
 /// Removes the connections that end without a packet.
 constexpr std::uint64_t kOpenMilliseconds = 3'600'000;
-/// A dump takes quadratic time, about half a second at this size. Further connections pass
-/// uncounted.
-constexpr std::uint32_t kMaxCountedElements = 65'536;
 
 class CountingWriter : private FlowWriter {
  public:

@@ -15,6 +15,10 @@
 /// know.
 namespace muster::lb::nft {
 
+/// A dump takes quadratic time, about half a second at this size. Further connections pass
+/// uncounted.
+inline constexpr std::uint32_t kMaxCountedElements = 65'536;
+
 /// Appends the sets, chains and rules. A table has them only while it has such a VIP.
 void write_counting_rules(netlink::Writer& out, netlink::Socket& socket,
                           const SchemaOptions& options);

@@ -40,6 +40,7 @@
 #include "lb/core/vip_table.hpp"
 #include "lb/io/connections.hpp"
 #include "lb/io/kernel/limits.hpp"
+#include "lb/io/nft/counted_vips.hpp"
 #include "marathon/core/documents.hpp"
 #include "marathon/io/client.hpp"
 #include "mesos/core/master_info.hpp"
@@ -88,6 +89,8 @@ constexpr Line kLines[] = {
      "a task's record has 64 KB and not an octet more"},
     {"Drained and undrained tasks", cluster::kMaxDrains, 0,
      "drains above the limit are refused, and existing ones can still be undone"},
+    {"Open connections that `least_connections` counts with `nft`, per node and address family",
+     lb::nft::kMaxCountedElements, 0, "least_connections: a full set drops no connection"},
     {"Backends per VIP", lb::VipTable::kMaxBackends, 0,
      "where there are more backends than a VIP can have, those that serve come first"},
     {"Nodes that declare static VIPs", cluster::External::kMaxNodes, 0,

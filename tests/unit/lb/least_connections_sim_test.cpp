@@ -239,11 +239,10 @@ TEST_CASE("least_connections simulation: connection pools even out after a scale
           {.slowness = {1, 1, 1, 1}, .nodes = nodes, .clients = 400, .lifetime_seconds = 60},
           Algorithm::sampled,
           seed};
-      model.run(40);
-      for (int i = 0; i < 3; ++i) {
-        model.run(20);
-        CHECK(model.busiest_to_mean() < 1.2);
-      }
+      model.run(60);
+      CHECK(model.busiest_to_mean() < 1.25);  // it starts at 2, and `random` reaches 1.4
+      model.run(60);
+      CHECK(model.busiest_to_mean() < 1.15);
     }
   });
 }

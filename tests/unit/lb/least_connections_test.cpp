@@ -96,10 +96,31 @@ TEST_CASE("least_connections: a backend that refuses does not attract the traffi
   CHECK(vip.slots(0) * 2 < vip.slots(1));
 }
 
+TEST_CASE(
+    "least_connections: a failing backend is not preferred to busy ones, but packet loss is "
+    "harmless") {
+  for (const std::uint64_t started : {3U, 300U}) {
+    TrackedVip vip{2};
+    for (int second = 0; second < 10; ++second) {
+      vip.tracker.record_failure(vip.wanted.vip, TrackedVip::backend(0));
+      vip.sample(started, {0, 200});
+    }
+    CHECK((vip.slots(0) > vip.slots(1)) == (started == 300));
+  }
+}
+
+TEST_CASE("least_connections: pools and stale connections starve no backend") {
+  TrackedVip vip{3};
+  for (int second = 0; second < 100; ++second) vip.sample(1, {80, 80, 0}, 60);
+  CHECK(vip.slots(2) == 4 * vip.slots(0));
+  for (int second = 0; second < 100; ++second) vip.sample(1, {33, 30, 27}, 60);
+  CHECK(vip.slots(2) < 2 * vip.slots(0));
+}
+
 TEST_CASE("least_connections: old connections count unless they may have ended unseen") {
   TrackedVip vip{2};
   vip.sample(0, {50, 0}, 600);
-  REQUIRE(vip.slots(0) < 4);
+  REQUIRE(vip.slots(0) < vip.slots(1) / 3);
   SUBCASE("a pool that grows") {
     vip.sample(20, {50, 20}, 601);
     CHECK(vip.open(0) == 50);
