@@ -86,6 +86,7 @@ void report_app(const api::App& app, TraceReport& report) {
         vip.status, "vip",
         vip.label + " at " + vip.address + ": " + describe_usable(vip.usable, vip.total, "backend"),
         report);
+    if (vip.canary_percent.has_value()) continue;  // the apps share the VIP on purpose
     api::Strings others = vip.apps;
     if (others.size() < 2 || std::erase(others, app.app) == 0) continue;
     report.add(Verdict::warning, "vip",

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/byte_reader.hpp"
+#include "base/canary_label.hpp"
 #include "cluster/core/record_fields.hpp"
 #include "cluster/core/record_reader.hpp"
 #include "cluster/core/record_writer.hpp"
@@ -73,7 +74,13 @@ Result<std::vector<std::byte>, DecodeError> encode(const Task& task) {
   if (record && record->size() > kMaxTaskBytes) {
     if (!task.edge_labels) return DecodeError::too_long;
     Task without{task};  // It keeps its VIPs and DNS names.
-    without.edge_labels = {};
+    // A canary without its label would receive a full share.
+    Labels kept = *task.edge_labels;
+    const auto is_optional = [](const auto& label) {
+      return !label.first.starts_with(kCanaryKeyPrefix);
+    };
+    if (std::erase_if(kept, is_optional) == 0) return DecodeError::too_long;
+    without.edge_labels = kept.empty() ? Shared<Labels>{} : Shared{std::move(kept)};
     return encode(without);
   }
   return record;

@@ -61,9 +61,6 @@ void apply_split(Service& service) {
   if (!service.canary) return;
   const std::vector<Backend> canaries = active_backends(service, true);
   const std::vector<Backend> others = active_backends(service, false);
-  if (canaries.size() + others.size() == 1 && service.backends.size() > 1) {
-    service.slot_count = 2;  // SYN failover to a standby needs a second slot
-  }
   if (canaries.empty() || others.empty() || canaries.size() + others.size() > kMaxSlots) return;
 
   // 100 percent is a split only while the kernel has kept backends from an earlier run.

@@ -159,7 +159,8 @@ std::vector<std::uint32_t> slot_quotas(std::span<const Backend> backends, std::u
 Slots fit_slots(const FoundSlots& previous, std::span<const Backend> backends,
                 std::uint32_t fixed_size) {
   const Shares shares = shares_of(backends);
-  const std::uint32_t size = fixed_size > 0 ? fixed_size : slot_count(shares);
+  const bool fits = !shares.endpoints.empty() && shares.endpoints.size() <= fixed_size;
+  const std::uint32_t size = fits ? fixed_size : slot_count(shares);
   std::vector<std::size_t> owners(size, kNobody);
   std::vector<std::uint32_t> held(shares.endpoints.size());
   for (std::size_t i = 0; i < size && i < previous.size(); ++i) {
@@ -194,7 +195,10 @@ Slots stable_slots(std::span<const Backend> backends) {
   const Shares shares = shares_of(backends);
   const std::size_t count = shares.endpoints.size();
   if (count <= 1) return Slots(shares.endpoints);
-  const std::uint32_t size = rounded_slot_count(shares, kLeastStableSlots);
+  // Another size moves most clients, so the weights of a canary must not influence it.
+  const std::uint32_t size =
+      std::clamp(std::bit_ceil(static_cast<std::uint32_t>(count) * kSlotsPerBackend),
+                 kLeastStableSlots, kMaxSlots);
   std::vector<Preference> preferences;
   preferences.reserve(count);
   for (const Endpoint& endpoint : shares.endpoints) preferences.emplace_back(endpoint, size);

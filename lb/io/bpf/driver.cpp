@@ -62,6 +62,11 @@ class BpfDriver final : public Driver {
     return opened;
   }
 
+  PolicyChoice choose_policy(Policy requested, bool is_split) const override {
+    return requested == Policy::least_connections ? Driver::choose_policy(requested, is_split)
+                                                  : nft_->choose_policy(requested, is_split);
+  }
+
   Result<KernelState> read() override {
     auto state = nft_->read();
     if (!state || !maps_) return state;

@@ -57,7 +57,11 @@ class NftDriver final : public Driver {
     const std::scoped_lock lock{removed_mutex_};
     return removed_.take();
   }
-  PolicyChoice choose_policy(Policy requested, bool) const override { return {requested}; }
+  /// The VIPs of a size class share one round-robin counter, which would distort a canary's share.
+  PolicyChoice choose_policy(Policy requested, bool is_split) const override {
+    if (!is_split || requested != Policy::round_robin) return {requested};
+    return {Policy::random, "round_robin cannot divide connections with a canary"};
+  }
   bool needs_samples() const override { return !counted_vips_.empty(); }
   Result<ConnectionSamples> sample_connections() override {
     auto samples = nft::sample_connections(*worker_nft_, config_.table);

@@ -104,9 +104,11 @@ def test_static_vip_takes_the_policy_and_a_label_overrides_the_default(site):
 
 @pytest.mark.parametrize("has_saved_state", [True, False])
 def test_canary_keeps_its_share_after_a_restart_without_mesos(site, has_saved_state):
-    with master(task("web.1", MAIN), task("next.1", OTHER, VIP_0_CANARY_PERCENT="10"), task("next.2", THIRD, VIP_0_CANARY_PERCENT="10")):
+    with master(task("web.1", MAIN, VIP_0_POLICY="round_robin"), task("next.1", OTHER, VIP_0_CANARY_PERCENT="10"),
+                task("next.2", THIRD, VIP_0_CANARY_PERCENT="10")):
         site.start()
         assert [row["share"] for row in site.backends()] == pytest.approx([0.9, 0.05, 0.05])
+        assert site.node.get("/v1/vips")[0]["policy"] == "random"
         site.node.stop()
     sh("nft flush ruleset" if has_saved_state else f"rm -r {site.node.state_directory}/*")
     site.node.start('lb.driver = "nft"\n')

@@ -45,6 +45,7 @@ struct SplitVip {
     table.take_due_probes(now);
     table.record_probe(vip, backend(index), result, now);
   }
+  Service wanted() const { return table.desired(vip).value_or(Service{.vip = vip}); }
   Percents shares() const {
     Percents found;
     for (const auto& one : planned_status(table, vip).backends)
@@ -79,7 +80,7 @@ TEST_CASE("canary: the share does not depend on the numbers of tasks") {
     Percents labels(mains, kMain);
     labels.resize(mains + 1 + rng.below(20), percent);
     const SplitVip split{labels};
-    Service wanted = split.table.desired(split.vip).value_or(Service{.vip = split.vip});
+    Service wanted = split.wanted();
     apply_split(wanted);
     REQUIRE(is_size_class(wanted.slot_count));
     const Slots slots = fit_slots({}, wanted.backends, wanted.slot_count);
@@ -130,6 +131,34 @@ TEST_CASE("canary: one lost SYN does not fail over, and other VIPs keep their ej
   SplitVip plain{{kMain, kMain}};
   plain.probe(0, ProbeResult::timed_out);
   CHECK(plain.shares() == Percents{50, 50});
+}
+
+TEST_CASE("canary: a small canary moves few clients of source_hash") {
+  const auto slots_of = [](const Percents& labels) {
+    const SplitVip split{labels};
+    Service wanted = split.wanted();
+    apply_split(wanted);
+    return stable_slots(wanted.backends);
+  };
+  const Slots before = slots_of({kMain, kMain, kMain});
+  const Slots after = slots_of({kMain, kMain, kMain, 1});
+  REQUIRE(after.size() == before.size());
+  std::size_t moved = 0;
+  for (std::size_t i = 0; i < before.size(); ++i) moved += before[i] != after[i] ? 1U : 0U;
+  CHECK(moved < before.size() / 20);
+}
+
+TEST_CASE("canary: a refusal is retried only while a standby can take the connection") {
+  SplitVip split{{kMain, 0}};
+  CHECK(split.wanted().slot_count == 2);
+  split.probe(1, ProbeResult::refused);
+  CHECK(split.wanted().slot_count == 0);
+}
+
+TEST_CASE("canary: the main app's policy applies, however many tasks the canary has") {
+  SplitVip split{{kMain, 0, 0}};
+  split.edit(0, [](Task& one) { one.ports[0].vips[0].policy.affinity_seconds = 60; });
+  CHECK(split.wanted().affinity_seconds == 60);
 }
 
 TEST_CASE("canary: locality applies within each app") {
