@@ -60,6 +60,7 @@ upstreams = []
 # Keys that exist only for moments or need a larger setup. Every other documented key must appear in a response.
 RARE_KEYS = {f"VipSummary.backend.{flag}" for flag in ("ejected", "starting", "standby", "pending", "last_resort")}
 RARE_KEYS.add("Backend.host_endpoint")  # see docker/docker_test.py
+RARE_KEYS |= {f"{schema}.policy_note" for schema in ("Vip", "VipSummary", "VipReport")}  # see lb/balancing_test.py
 RARE_KEYS |= {f"Networks.restart.{key}" for key in ("address", "container", "reachable")}  # see network_changes_test.py
 
 
@@ -243,7 +244,8 @@ def api(module_directory):
     require_programs("haproxy", "openssl")
     require_ipv6()
     labels = {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": HOST}
-    web = {**WEB_APP, "labels": labels, "portDefinitions": [{"port": 10001, "labels": {"VIP_0": "/web:80"}}]}
+    vip = {"VIP_0": "/web:80", "VIP_0_POLICY": "least_connections", "VIP_0_CANARY_PERCENT": "10"}
+    web = {**WEB_APP, "labels": labels, "portDefinitions": [{"port": 10001, "labels": vip}]}
     # This app has a Marathon health check, an unknown label, and the same virtual host as /web.
     redirect = {"HAPROXY_0_VHOST": f"{HOST},{EXPIRED_HOST}",
                 "HAPROXY_0_PATH": "/old", "HAPROXY_0_BACKEND_WEIGHT": "-1", "HAPROXY_0_REDIRECT_TO_HTTPS": "true"}

@@ -139,6 +139,7 @@ const std::vector<Key>& keys() {
       {"lb.driver", FIELD(lb.driver), "nft"},
       {"lb.guard", FIELD(lb.guard), "iptables"},
       {"lb.ipset_helper", FIELD(lb.ipset_helper), "/run/other.sock"},
+      {"lb.algorithm", FIELD(lb.policy), "least_connections"},
       {"lb.ipvs_scheduler", FIELD(lb.ipvs_scheduler), "rr"},
       {"lb.ipvs_drain", FIELD(lb.ipvs_drain), "1m"},
       {"lb.bpf_cgroup", FIELD(lb.bpf_cgroup), "/sys/fs/cgroup/a"},

@@ -501,7 +501,7 @@ TEST_CASE("each problem kind is reported with its cause") {
     kinds.insert(found.front().kind);
     report += golden_line(found.front());
   }
-  CHECK(kinds.size() == kKinds.size());
+  CHECK(kinds.size() + 1 == kKinds.size());  // hosts_held remains only for its metric series
 
   Inputs inputs = healthy();
   inputs.certificates = {{"Certificate A", 0, kUnixTime + 1}, {"Certificate B", 0, kUnixTime - 1}};
