@@ -80,6 +80,7 @@ mesos::ObserverOptions observer_options(const Config::Mesos& config) {
     }
   }
   options.access = master_access(config);
+  options.has_agent_tasks = config.source_is_agent;
   options.seed = jitter_seed();
   return options;
 }

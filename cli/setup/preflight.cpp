@@ -21,7 +21,7 @@
 #include "host/port_owner.hpp"
 #include "host/system.hpp"
 #include "lb/io/driver_choice.hpp"
-#include "mesos/core/snapshot_builder.hpp"
+#include "mesos/core/hidden_tasks.hpp"
 
 namespace muster::cli {
 namespace {
@@ -114,7 +114,7 @@ bool reports_no_state(const api::Status& status) {
 }
 
 bool lacks_mesos_permissions(const api::Status& status) {
-  return status.observation.last_error == mesos::kBlind;
+  return mesos::is_hidden_tasks_error(status.observation.last_error);
 }
 
 // A daemon that has just started has no cluster state yet, which is no fault. Waits until it either

@@ -49,6 +49,8 @@ struct ObserverOptions {
   Access access;
   Duration connect_timeout{5000};
   std::uint64_t seed = 1;  // for jitter
+  /// The agents supply the tasks, so a master that lists frameworks needs no /state-summary check.
+  bool has_agent_tasks = false;
 
   // Rarely anybody's business; tests shorten them.
   Duration agents_interval{10 * 60'000};  // of looking which agents are left; at least half of it
@@ -99,8 +101,8 @@ class Observer {
   /// list that ZooKeeper reports, so that the caller can save it for the next run.
   using OnMasters = std::function<void(const std::vector<MasterInfo>&)>;
   void set_saved_masters(std::vector<MasterInfo> masters, OnMasters on_change);
-  /// `serves_tasks` returns true if this node has tasks to lose. A master that lists none is then
-  /// distrusted while it fails to report whether resources are in use.
+  /// `serves_tasks` returns true if this node has tasks to lose. A master that lists no task or
+  /// framework is then distrusted while it fails to report whether resources are in use.
   void set_serves_tasks(std::function<bool()> serves_tasks);
 
   /// Asks the leading master once for the addresses of its agents, whether or not it is observed.

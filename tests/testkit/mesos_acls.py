@@ -20,8 +20,9 @@ class AclHandler(Handler):
         if self.path == "/redirect":
             self.respond(307, headers={"Location": f"//{master.endpoint}"})
         elif self.path == "/state-summary":
-            agents = [{"used_resources": {"cpus": 0.1 * len(master.tasks_on(agent)), "mem": 0.0}} for agent in master.registered]
-            self.respond(master.summary_status, {"slaves": agents, "frameworks": []} if master.summary_status == 200 else "")
+            agents = [{"used_resources": {"cpus": 0.1 * len(master.tasks_on(agent)) + master.other_tenants_cpus, "mem": 0.0}} for agent in master.registered]
+            frameworks = [{"used_resources": {"cpus": 0.1 * len(master.tasks_of(framework)), "mem": 0.0}} for framework in master.visible_frameworks()]
+            self.respond(master.summary_status, {"slaves": agents, "frameworks": frameworks} if master.summary_status == 200 else "")
         else:
             self.respond(404)
 
@@ -63,6 +64,8 @@ class AclMaster(Server):
         self.registered: list[Json] = state["get_agents"]["agents"]
         self.recovered: list[Json] = []  # the agents that have not reregistered
         self.view_tasks, self.view_roles = view_tasks, False
+        self.view_frameworks = False  # view_tasks implies it
+        self.other_tenants_cpus = 0.0  # used on each agent by frameworks that are never visible
         self.summary_status = 200
         self.id, self.endpoint = str(uuid.uuid4()), "%s:%d" % address
         self.streams: list[queue.SimpleQueue[Json | None]] = []  # one for each subscription since the last failover
@@ -71,6 +74,12 @@ class AclMaster(Server):
     def tasks_on(self, agent: Json) -> list[Json]:
         return [task for task in self.tasks if task["agent_id"] == agent["agent_info"]["id"]]
 
+    def tasks_of(self, framework: Json) -> list[Json]:
+        return [task for agent in self.registered for task in self.tasks_on(agent) if task["framework_id"] == framework["framework_info"]["id"]]
+
+    def visible_frameworks(self) -> list[Json]:
+        return self.frameworks if self.view_tasks or self.view_frameworks else []
+
     def visible_agent(self, agent: Json) -> Json:
         cpus = {"name": "cpus", "type": "SCALAR", "scalar": {"value": 0.1}}
         return {**agent, "allocated_resources": [cpus] if self.view_roles and self.tasks_on(agent) else []}
@@ -78,7 +87,7 @@ class AclMaster(Server):
     def visible_state(self) -> Json:
         return {"get_tasks": {"tasks": [task for agent in self.registered for task in self.tasks_on(agent) if self.view_tasks]},
                 "get_executors": {},
-                "get_frameworks": {"frameworks": self.frameworks if self.view_tasks else []},
+                "get_frameworks": {"frameworks": self.visible_frameworks()},
                 "get_agents": {"agents": [self.visible_agent(agent) for agent in self.registered],
                                "recovered_agents": [agent["agent_info"] for agent in self.recovered]}}
 

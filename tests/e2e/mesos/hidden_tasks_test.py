@@ -4,8 +4,9 @@ import json
 
 import pytest
 
-from testkit import MUSTER, mesos_stream, poll, run, wait_until
+from testkit import MUSTER, mesos, mesos_stream, poll, run, wait_until
 from testkit.mesos_acls import AclMaster
+from testkit.namespaces import ip
 from testkit.single_node import NODE, single_node
 
 TASKS = 3  # too few for hold-down
@@ -94,6 +95,57 @@ def test_saved_tasks_stay_after_a_restart_without_permissions(node, master, summ
     start(node)
     wait_for_report(node)
     assert backends(node) == TASKS
+    checked = check(node)
+    assert checked.returncode == 1 and "view_tasks" in checked.stdout
+
+
+def resubscribe(node, master):
+    def has_resubscribed():
+        return len(master.streams) > before and node.get("/v1/status")["observation"]["state"] == "subscribed"
+
+    before = len(master.streams)
+    master.publish(None)
+    node.wait_until(has_resubscribed, "the node has subscribed again")
+
+
+def test_hidden_tasks_of_a_visible_framework_stay_even_if_a_later_summary_fails(node, master):
+    start(node)
+    wait_until_current(node, TASKS)
+    master.view_tasks, master.view_frameworks = False, True
+    for status in (200, 503):
+        master.summary_status = status
+        resubscribe(node, master)
+        wait_for_report(node)
+        assert backends(node) == TASKS
+
+
+@pytest.mark.parametrize("other_tenants_cpus, summary_status, warnings", [(1, 200, 0), (0, 403, 1)], ids=["other_tenants", "proxy"])
+def test_idle_visible_framework_is_trusted(node, master, other_tenants_cpus, summary_status, warnings):
+    master.other_tenants_cpus, master.summary_status = other_tenants_cpus, summary_status
+    start(node)
+    wait_until_current(node, TASKS)
+    master.tasks = []
+    for _ in range(2):
+        resubscribe(node, master)
+        wait_until_current(node, 0)
+    assert node.log().count("GET /state-summary has failed") == warnings
+
+
+def test_agent_supplies_the_tasks_that_the_master_hides(node, master):
+    address = "10.77.0.1"
+    ip(f"address add {address}/24 dev eth0")
+    master.view_tasks, master.view_frameworks = False, True
+    task = mesos.task("web.1", [mesos.port(31000, "198.51.100.9:80")], address)
+
+    def agent_state(**tasks):
+        return {"id": mesos.agent_id(0), "pid": f"slave(1)@{address}:5051", "hostname": address, "version": "1.11.0", "start_time": 1.0,
+                "frameworks": [{"id": mesos.FRAMEWORK_ID, "name": "marathon", "checkpoint": True, "executors": [{"id": "web", **tasks}]}]}
+
+    with mesos.StubMaster(agent_state(tasks=[task]), (address, 5051)) as agent:
+        start(node, f'mesos.source = "agent"\nnode.address = "{address}"\n[gossip]\ninsecure = true\n')
+        wait_until_current(node, 1)
+        agent.state = agent_state(tasks=[], completed_tasks=[mesos.task("web.1", state="TASK_KILLED")])
+        wait_until_current(node, 0)
 
 
 def test_new_node_without_permissions_is_not_ready(node, master):
