@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import os
 import select
 import shutil
 import socket
@@ -17,6 +18,7 @@ from testkit.single_node import NODE, SERVER_A, SERVER_B, single_node
 BACKEND_PORTS = {"old": 31000, "kept": 31001}
 LITERAL_VIP = ("198.51.100.9", 80)
 NFT = 'lb.driver = "nft"\n'
+OTHER_BOOT_ID = "00000000-0000-4000-8000-000000000000"
 # In seconds, these outlast the daemon's waits for its peers and for missing Mesos agents.
 PEER_WAIT, AGENT_WAIT = 6, 35
 
@@ -109,7 +111,12 @@ def deploy_without_saving(node, stop):
     obstacle.rmdir()
 
 
-@pytest.mark.parametrize("shutdown", ["clean", "power_loss"])
+def date_before_boot(path):
+    before_boot = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) - 60
+    os.utime(path, (before_boot, before_boot))
+
+
+@pytest.mark.parametrize("shutdown", ["clean", "power_loss", "earlier_release"])
 def test_saved_state_replaces_an_old_ruleset_after_a_boot(node, shutdown):
     require_programs("nft")
     with mesos.StubMaster(tcp_state(old=31000)) as master:
@@ -121,8 +128,12 @@ def test_saved_state_replaces_an_old_ruleset_after_a_boot(node, shutdown):
         node.start(NFT)
         wait_for_ports(node, {31001})
         node.stop()
+    if shutdown != "clean":
+        (node.state_directory / "state.clean").unlink()
+    if shutdown == "earlier_release":
+        date_before_boot(node.state_directory / "state")
     if shutdown == "power_loss":
-        (node.state_directory / "state.unsaved").write_text("00000000-0000-4000-8000-000000000000")  # the ID of another boot
+        (node.state_directory / "state.unsaved").write_text(OTHER_BOOT_ID)
     run("nft", "-f", "-", input="flush ruleset\n" + ruleset, check=True)
     with socket.create_server((SERVER_A, 31000)), socket.create_server((SERVER_A, 31001)) as server:
         node.start(NFT)
@@ -147,6 +158,22 @@ def test_kernel_stays_ahead_through_a_later_clean_restart(node, ending):
     deploy_without_saving(node, getattr(node, ending))
     node.start(NFT)
     node.stop()
+    node.start(NFT)
+    assert_kernel_keeps(node, {31001}, PEER_WAIT)
+
+
+@pytest.mark.parametrize("was_rolled_back", [False, True], ids=["no_marks", "stale_marks"])
+def test_kernel_stays_ahead_after_a_crash_of_an_earlier_release(node, was_rolled_back):
+    """Releases before 0.7.0 save the state, but neither write nor delete the marks."""
+    deploy_without_saving(node, node.kill)
+    (node.state_directory / "state").touch()
+    unsaved = node.state_directory / "state.unsaved"
+    if was_rolled_back:
+        unsaved.write_text(OTHER_BOOT_ID)
+        date_before_boot(unsaved)
+    else:
+        unsaved.unlink()
+        (node.state_directory / "state.clean").unlink(missing_ok=True)
     node.start(NFT)
     assert_kernel_keeps(node, {31001}, PEER_WAIT)
 
