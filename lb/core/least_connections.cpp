@@ -125,11 +125,12 @@ void LeastConnections::count_open(const ConnectionSample& sample, double started
   for (Member& member : members_) {
     member.seconds_in_service += seconds;
     member.suspect_seconds -= seconds;
-    member.open = member.pooled = 0;
+    member.open = member.pooled = member.newly_pooled = 0;
     const auto ages = sample.ages_seconds.find(member.endpoint);
     if (ages == sample.ages_seconds.end()) continue;
     for (const double age : ages->second) {
       const bool is_pooled = age >= kPooledSeconds;
+      if (is_pooled && age < kPooledSeconds + seconds) ++member.newly_pooled;
       // By Little's law, the mean lifetime is total / closed_per_second_.
       const bool is_too_old = is_pooled && age * closed_per_second_ > kCountedLifetimes * total;
       if (is_too_old || age > member.seconds_in_service) continue;
@@ -179,6 +180,15 @@ bool LeastConnections::adjust(const Members& side, bool has_new_connections) {
   }
   double mean_load = 0;
   for (const Member* member : side) mean_load += load_of(member) / count;
+  // A new pool looks like a queue at first. Once it has aged, its backend no longer counts as slow.
+  const double best_base = (*std::ranges::max_element(side, {}, &Member::base))->base;
+  for (Member* member : side) {
+    if (member->newly_pooled < 2 || load_of(member) > mean_load || member->base >= kSlowShare)
+      continue;
+    member->base = best_base;
+    member->carried = 0;
+  }
+  scale_to_mean_of_one(side, &Member::base);
   const double scale = rate + 1;
   for (Member* member : side) {
     if (static_cast<double>(member->failures) > kSuspectFraction * member->published * rate) {

@@ -54,6 +54,7 @@ class LeastConnections {
     double suspect_seconds = 0;  // the time for which its last failures still cap its share
     std::uint64_t open = 0;
     std::uint64_t pooled = 0;  // the long-lived ones of `open`
+    std::uint64_t newly_pooled = 0;
     std::uint64_t failures = 0;
   };
   using Members = std::vector<Member*>;

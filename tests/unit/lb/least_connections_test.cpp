@@ -109,6 +109,20 @@ TEST_CASE(
   }
 }
 
+TEST_CASE("least_connections: a new pool stops counting as a queue, unless the backend hangs") {
+  for (const bool hangs : {false, true}) {
+    TrackedVip vip{2};
+    for (std::uint16_t age = 0; age <= 10; ++age) {
+      ConnectionSample seen{vip.attempts += 2};
+      auto& ages = seen.ages_seconds[TrackedVip::backend(0)];
+      ages.assign(80, age);
+      if (hangs) ages.push_back(0);
+      vip.send({{vip.wanted.vip, seen}});
+    }
+    CHECK((hangs ? vip.slots(0) == 1 : vip.slots(0) >= 12));  // of 64
+  }
+}
+
 TEST_CASE("least_connections: pools and stale connections starve no backend") {
   TrackedVip vip{3};
   for (int second = 0; second < 100; ++second) vip.sample(1, {80, 80, 0}, 60);
