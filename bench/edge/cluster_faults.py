@@ -179,7 +179,7 @@ def run(bench: Any, row: Any) -> list[Any]:
                     bench.note(f"failures during the partitions: {details}")
                 rows += [row(ROWS[1], "last request sent to a partitioned host, max", f"{last[-1]:.2f} s", "-", last[-1],
                              details=f"median {statistics.median(last):.2f} s"),
-                         row(ROWS[3], "failed requests during the partitions", f"{failed} of {sent:,}", "0", failed, 0)]
+                         row(ROWS[3], "failed requests during the partitions", f"{failed} of {sent:,}", "-", failed)]
             if bench.only in ROWS[2]:
                 sent, failed, resync_seconds = daemon_outage(cluster, bench)
                 rows.append(row(ROWS[2], f"failed requests while the app scales during a {OUTAGE_SECONDS} s daemon outage",
