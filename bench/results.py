@@ -59,6 +59,13 @@ def verdict_of(result: Result) -> verdict.Verdict | None:
     return verdict.judge(result["ratio"], result["bar"], result.get("samples"), result.get("quantile", verdict.MEDIAN))
 
 
+def two_digits(value: float) -> str:
+    """Formats two significant digits without an exponent. The machine's speed varies too much for a third."""
+    scientific = f"{value:.1e}"
+    decimals = max(0, 1 - int(scientific.partition("e")[2]))
+    return f"{float(scientific):,.{decimals}f}"
+
+
 def describe_run(build: pathlib.Path, rounds: int) -> Result:
     return {"commit": commit(), "machine": machine(), "date": datetime.date.today().isoformat(), "rounds": rounds,
             "release_build": is_release_build(build)}

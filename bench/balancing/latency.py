@@ -4,6 +4,7 @@ least_connections, random and HAProxy run concurrently, each with separate backe
 Each scenario starts new daemons. The measurement begins at the moment of the change, after a lead-in that is not counted.
 """
 import dataclasses
+import itertools
 import math
 import random
 import statistics
@@ -36,6 +37,12 @@ def failed_percent(requests: Sequence[traffic.Request]) -> float:
 
 def mean_milliseconds(requests: Sequence[traffic.Request]) -> float:
     return 1000 * statistics.fmean(request.latency for request in requests)
+
+
+def latency_per_second(requests: Sequence[traffic.Request], onset: float) -> list[tuple[float, float]]:
+    """Returns the middle of each second, relative to the onset, and the mean latency of the requests that arrived in it."""
+    seconds = itertools.groupby(requests, lambda request: math.floor(request.arrival - onset))
+    return [(second + 0.5, round(mean_milliseconds(list(arrived)), 1)) for second, arrived in seconds]
 
 
 def summary(outcomes: Outcomes, figure: Callable[[Sequence[traffic.Request]], float], unit: str) -> str:
@@ -74,6 +81,7 @@ class Scenario:
     lead_in: Phase = Phase()
     lead_in_seconds: float = 3
     client_nodes: int = 1
+    plotted: str = ""  # the benchmark whose result includes the latency over time
 
     def measure(self, bench: Any, row: Any) -> list[Any]:
         onset = bench.size(self.lead_in_seconds, 0.2)
@@ -97,17 +105,20 @@ class Scenario:
         if delay > MAX_START_DELAY_MILLISECONDS and not bench.short:
             bench.note("the result is discarded, because the machine is overloaded; repeat it on an idle machine")
             return []
-        outcomes = {variant: [request for request in requests if request.destination == destination and request.arrival >= onset]
-                    for variant, destination in destinations.items()}
+        sent = {variant: [request for request in requests if request.destination == destination] for variant, destination in destinations.items()}
+        outcomes = {variant: [request for request in sent[variant] if request.arrival >= onset] for variant in sent}
         for variant, counted in outcomes.items():
             if failed_percent(counted) > 50:
                 raise RuntimeError(f"most requests through {variant} failed, which one backend cannot cause. Check the machine's load.")
-        return [target.result(row, self.description, outcomes) for target in self.targets]
+        rows = {target.name: target.result(row, self.description, outcomes) for target in self.targets}
+        if self.plotted:
+            rows[self.plotted].series = {variant: latency_per_second(sent[variant], onset) for variant in sent}
+        return list(rows.values())
 
 
 SCENARIOS = [
     Scenario("one slow backend", [FailureTarget("balancing.slow-failed", 1), LatencyTarget("balancing.slow-latency", HAPROXY, 1.5),
-                                  LatencyTarget("balancing.slow-random", RANDOM, None)], Phase(slowdown=SLOW)),
+                                  LatencyTarget("balancing.slow-random", RANDOM, None)], Phase(slowdown=SLOW), plotted="balancing.slow-latency"),
     Scenario("one slow backend, ten client nodes", [LatencyTarget("balancing.ten-nodes", HAPROXY, 1)], Phase(slowdown=SLOW), client_nodes=10),
     Scenario("one backend hangs", [FailureTarget("balancing.hang", 3)], Phase(slowdown=math.inf)),
     Scenario("equal backends at 80% load", [LatencyTarget("balancing.equal", RANDOM, 1.1)], Phase(load=0.8), lead_in=Phase(load=0.8)),

@@ -112,8 +112,8 @@ def test_results_accumulate(tmp_path, cache):
 def test_report_shows_measured_comparisons_and_missed_targets(tmp_path):
     status, page = report(tmp_path, [*DNS, MEMORY])
     assert status == 0 and "stale" not in page and "abc1234" in page
-    assert "| A query | Knot | 4 µs | 8 µs | 0.500 | | 1 | passed | `dns.a` |" in page
-    assert "| A query | Echo | 4 µs | 2 µs | 2.00 | | 1 | **missed** | `dns.a-echo` |" in page
+    assert "| A query | Knot | 4 µs | 8 µs | 0.50 | | 1 | passed | `dns.a` |" in page
+    assert "| A query | Echo | 4 µs | 2 µs | 2.0 | | 1 | **missed** | `dns.a-echo` |" in page
     chart = xml.etree.ElementTree.parse(tmp_path / "performance.svg")
     parity = float(chart.find("{*}line").get("x1"))
     assert [float(bar.get("width")) / (parity - float(bar.get("x"))) for bar in chart.iter() if bar.get("class") == "muster"] == [0.5, 2]
@@ -124,8 +124,8 @@ def test_report_lists_every_miss_and_keeps_its_reason(tmp_path):
     assert page.endswith("|---|---|\n| `dns.a-echo` | The kernel. |\n| `lb.unlisted` | Not profiled yet. |\n")
 
 
-@pytest.mark.parametrize("samples, text", [([0.7, 0.8, 0.9, 0.9, 1.0], "0.700–1.00 | passed"), ([0.9, 1.1, 1.2, 1.2, 1.3], "0.900–1.30 | inconclusive"),
-                                           ([1.1, 1.1, 1.2, 1.2, 1.3], "1.10–1.30 | **missed**"), ([0.5, 0.5, 0.5], "| inconclusive")])
+@pytest.mark.parametrize("samples, text", [([0.7, 0.8, 0.9, 0.9, 1.0], "0.70–1.0 | passed"), ([0.9, 1.1, 1.2, 1.2, 1.3], "0.90–1.3 | inconclusive"),
+                                           ([1.1, 1.1, 1.2, 1.2, 1.3], "1.1–1.3 | **missed**"), ([0.5, 0.5, 0.5], "| inconclusive")])
 def test_report_shows_the_verdict_and_the_interval(tmp_path, samples, text):
     assert f"| 16 MB | {text} |" in report(tmp_path, [*DNS, MEMORY | {"ratio": samples[2], "samples": samples}])[1]
 
@@ -143,20 +143,31 @@ def test_full_report_keeps_only_the_figures_of_optional_benchmarks(tmp_path):
     assert report(tmp_path, [*DNS, MEMORY, result("scale.cpu.million", "46 s", "-", 1)], text=text)[0] == 0
     status, page = report(tmp_path, [one | {"commit": "def5678", "date": "2030-01-01"} for one in DNS], "--allow-missing", text=text)
     assert status == 0 and "| Memory | not measured | | |" in page
-    assert "| Large | 46 s |" in page and "at commit abc1234: `scale.*`." in page
+    assert "| Large | 46 s |" in page and "from 2026-01-02 to 2030-01-01 at several commits" in page
 
 
-def test_partial_report_attributes_each_row_to_its_latest_run(tmp_path):
+def test_partial_report_keeps_the_other_rows_and_names_both_machines(tmp_path):
     assert "| Memory | not measured | | |" in report(tmp_path, DNS, "--partial")[1]
     report(tmp_path, [MEMORY], "--partial")
     page = report(tmp_path, [MEMORY | {"muster": "17 MB", "commit": "def5678", "machine": "four CPUs"}], "--partial")[1]
     assert "| Knot | 4 µs |" in page and "| Memory | 17 MB |" in page
-    assert "at commit abc1234, except" in page and "at commit def5678, on four CPUs: `dns.memory`." in page
+    assert "at several commits" in page and "four CPUs; or two CPUs" in page
 
 
-def test_report_joins_the_runs_of_one_day_and_machine(tmp_path):
-    page = report(tmp_path, [*DNS, MEMORY | {"commit": "def5678"}])[1]
-    assert "at commits abc1234, def5678. The machine" in page and "except" not in page
+@pytest.mark.parametrize("recorded, shown", [("159.6 MB", "160 MB"), ("1,218.89 ns", "1,200 ns"), ("9.96 us", "10 µs"), ("0.0996 s", "0.10 s"),
+                                             ("1.08×", "1.1×"), ("-1.46/s", "-1.5/s"), ("0.04 %", "0.04 %"), ("123 of 12,417", "123 of 12,417"),
+                                             ("123", "123")])
+def test_report_rounds_quantities_but_not_counts(tmp_path, recorded, shown):
+    assert f"| Memory | {shown} |" in report(tmp_path, [*DNS, MEMORY | {"muster": recorded}])[1]
+
+
+def test_plot_draws_all_series_on_one_scale_from_zero(tmp_path):
+    series = {"fast": [[-0.5, 0], [0.5, 50]], "slow": [[-0.5, 100], [0.5, 400]]}
+    assert report(tmp_path, [*DNS, MEMORY, result("balancing.slow-latency", "1 ms", "2 ms", 0.5, series=series)])[0] == 0
+    lines = xml.etree.ElementTree.parse(tmp_path / "slow-task.svg").findall("{*}polyline[{*}title]")
+    assert [line.findtext("{*}title") for line in lines] == list(series)
+    zero, *heights = (float(point.split(",")[1]) for line in lines for point in line.get("points").split())
+    assert [(zero - height) / (zero - heights[0]) for height in heights] == [1, 2, 8]
 
 
 def test_summary_has_the_figures_without_targets(tmp_path):
@@ -167,12 +178,13 @@ def test_summary_has_the_figures_without_targets(tmp_path):
 
 
 def test_pages_and_chart_match_the_published_results(tmp_path):
-    files = [SOURCE / name for name in ("bench/README.md", "docs/reference/performance.md", "docs/reference/performance.svg")]
-    page, summary, _ = (shutil.copy(file, tmp_path) for file in files)
-    published = shutil.copy(SOURCE / "bench/published.json", tmp_path)
-    run(SOURCE / "bench/report", "--partial", "--results", published, "--page", page, "--summary", summary, check=True)
-    for file in files:
-        assert (tmp_path / file.name).read_text() == file.read_text(), "run bench/report instead of editing figures"
+    names = ["bench/README.md", "docs/reference/performance.md", "README.md", "bench/published.json"]
+    for name in names:
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+    page, summary, readme, published = (shutil.copy(SOURCE / name, tmp_path / name) for name in names)
+    run(SOURCE / "bench/report", "--partial", "--results", published, "--page", page, "--summary", summary, "--readme", readme, check=True)
+    for name in [*names, "docs/reference/performance.svg"]:
+        assert (tmp_path / name).read_text() == (SOURCE / name).read_text(), "run bench/report instead of editing figures"
 
 
 @pytest.mark.parametrize("second, status, summary", [
