@@ -90,7 +90,8 @@ class MesosDnsImporter {
     const std::string iam = in_.text("IAMConfigFile");
     if (kind == "iam" || !iam.empty()) {
       out_.note("mesosAuthentication",
-                "\"iam\" is not supported; provide a bearer token in mesos.token_file");
+                "\"iam\" is not supported; write token=TOKEN to the file in mesos.token_file, and "
+                "renew the token before it expires");
     }
     if (kind == "basic" || (kind.empty() && !principal.empty())) {
       constexpr const char* kFile = "/etc/muster/mesos-password";
