@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import http.client
 import os
+import pathlib
 import socket
 import struct
 import threading
@@ -91,6 +92,18 @@ def test_only_a_get_is_repeated_and_only_once(node, labels):
                 assert send(node, "GET", f"/{failure}/1", reuse) == (200, 2)
                 assert send(node, "GET", f"/{failure}/99", reuse) == (None, 2)
                 assert send(node, "POST", f"/{failure}/1", reuse) in ((502, 1), (None, 1))
+
+
+def test_documented_option_repeats_a_get_that_times_out(node):
+    line = "retry-on conn-failure empty-response response-timeout"
+    assert line in (pathlib.Path(__file__).parents[3] / "docs/guides/edge.md").read_text()
+    (node.additions / "defaults.cfg").write_text(f"{line}\ntimeout server 2s\n")
+    node.serve([app_task("web", number) for number in range(3)])
+    node.instances.delay = 8
+    assert send(node, "GET", "/close/1", False) == (200, 2)
+    assert send(node, "POST", "/close/1", False) == (504, 1)
+    assert send(node, "GET", "/close/99", False) == (None, 2)
+    assert not node.reported()
 
 
 def test_descriptor_cap_is_not_a_minimum(node):
