@@ -94,6 +94,23 @@ def test_only_a_get_is_repeated_and_only_once(node, labels):
                 assert send(node, "POST", f"/{failure}/1", reuse) in ((502, 1), (None, 1))
 
 
+def test_an_app_that_responds_to_no_get_fails(node):
+    def route():
+        return node.state()["apps"][0]
+
+    def fails():
+        for _ in range(10):
+            assert send(node, "GET", "/close/99", False) == (None, 2)
+        return route()["status"]["reason"] == "route_errors"
+
+    node.serve([app_task("web", 0), app_task("web", 1)])
+    node.instances.delay = 0
+    assert send(node, "GET", "/close/1", False) == (200, 2)
+    wait_until(lambda: route()["responses"].get("2xx"), "the repeated request is counted", detail=route)
+    assert not route()["responses"].get("5xx")
+    wait_until(fails, "the route fails", detail=route)
+
+
 def test_documented_option_repeats_a_get_that_times_out(node):
     line = "retry-on conn-failure empty-response response-timeout"
     assert line in (pathlib.Path(__file__).parents[3] / "docs/guides/edge.md").read_text()

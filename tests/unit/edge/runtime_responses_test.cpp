@@ -55,6 +55,16 @@ TEST_CASE("edge responses: counters are read by column name") {
   CHECK(counts[1].total == 0);
 }
 
+TEST_CASE("edge responses: a request that no instance responds to counts as 5xx") {
+  const auto rows = parse_stats(
+      "# pxname,dresp,hrsp_5xx,hrsp_other,\n"
+      "closed,9,1,9,\ndenied_by_operator,9,1,0,\nunusual_status,0,1,9,\ntcp,9,,,\n");
+  CHECK(rows.at(0).responses.at("5xx") == 10);
+  CHECK(rows.at(1).responses.at("5xx") == 1);
+  CHECK(rows.at(2).responses.at("5xx") == 1);
+  CHECK(rows.at(3).responses.empty());
+}
+
 TEST_CASE("edge responses: failed commands are detected") {
   CHECK(first_command_error(
             "IP changed from '0.0.0.0' to '10.0.0.1', port changed from '+0' to '80' by "
