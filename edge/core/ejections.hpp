@@ -14,7 +14,8 @@ namespace muster::edge {
 /// a probe confirms them. HAProxy's own health checks would also take out an app's last instance.
 ///
 /// A firewall may admit HAProxy but not the probes. An ejection therefore also ends after a time,
-/// which doubles if the instance fails again.
+/// which doubles if the instance fails again. If the probes time out, that time is
+/// ProbeSchedule::kMaxSilence.
 class Ejections {
  public:
   static constexpr Duration kProbeTimeout{1'500};  // TCP repeats a lost SYN after one second
@@ -35,6 +36,9 @@ class Ejections {
     TimePoint last_failure{};
     Duration duration{};
     ConnectFailure failure = ConnectFailure::none;
+    bool is_silent = false;  // a probe has timed out, and none was refused since
+
+    Duration wait(bool has_alternative) const;
   };
 
   bool eject(const Endpoint& instance, ConnectFailure failure, TimePoint now);

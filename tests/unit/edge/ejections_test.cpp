@@ -16,7 +16,6 @@ using namespace edge::testing;
 struct EjectionRig {
   explicit EjectionRig(const std::string& other_app) {
     const Labels labels{{"HAPROXY_GROUP", "external"}, {"HAPROXY_0_VHOST", "a.org"}};
-    Cluster cluster;
     cluster.put(task_of("/web", 1, labels));
     cluster.put(task_of(other_app, 2, labels));
     apps.apply(cluster.take());
@@ -35,6 +34,7 @@ struct EjectionRig {
     return limit;
   }
 
+  Cluster cluster;
   Apps apps{{{"external"}}};
   Ejections ejections;
   std::set<AppPort> responding;
@@ -42,8 +42,7 @@ struct EjectionRig {
 };
 
 TEST_CASE("edge ejections: each one ends, and lasts longer if the instance fails again") {
-  for (const auto probes :
-       {ProbeResult::refused, ProbeResult::unreachable, ProbeResult::timed_out}) {
+  for (const auto probes : {ProbeResult::refused, ProbeResult::unreachable}) {
     EjectionRig rig{"/web"};
     for (const int seconds : {20, 40, 80, 160, 300, 300})
       CHECK(rig.seconds_ejected(probes) == seconds);
@@ -53,13 +52,38 @@ TEST_CASE("edge ejections: each one ends, and lasts longer if the instance fails
   }
 }
 
+TEST_CASE(
+    "edge ejections: a silent instance stays out for ten minutes, or until a probe succeeds") {
+  EjectionRig rig{"/web"};
+  CHECK(rig.seconds_ejected(ProbeResult::timed_out) == 600);
+  CHECK(rig.seconds_ejected(ProbeResult::timed_out, 5) == 5);
+  CHECK(rig.seconds_ejected(ProbeResult::unreachable) == 600);  // ARP has failed meanwhile
+  CHECK(rig.seconds_ejected(ProbeResult::timed_out, 5) == 5);
+  CHECK(rig.seconds_ejected(ProbeResult::accepted) == 0);
+  CHECK(rig.seconds_ejected(ProbeResult::timed_out, 5) == 5);
+  CHECK(rig.seconds_ejected(ProbeResult::refused) == 20);  // the host is back
+}
+
+TEST_CASE("edge ejections: a silent owner stays behind its standby until its task ends") {
+  EjectionRig rig{"/web-standby"};
+  CHECK(rig.seconds_ejected(ProbeResult::timed_out) == 1'000);
+  CHECK(rig.apps.routes().find("a.org", "/")->to.app == "/web-standby");
+  CHECK(rig.apps.ports().at({"/web", 0}).instances.at(0).failure == ConnectFailure::timeout);
+  rig.cluster.erase(task_of("/web", 1, {}));
+  rig.apps.apply(rig.cluster.take());
+  rig.ejections.review({}, rig.apps, rig.now);
+  CHECK(rig.ejections.failures().empty());
+}
+
 TEST_CASE("edge ejections: an app's last instance returns early only if it serves clients") {
   EjectionRig rig{"/web-standby"};
   CHECK(rig.seconds_ejected(ProbeResult::refused) == 1'000);
   CHECK(rig.apps.routes().find("a.org", "/")->to.app == "/web-standby");
   CHECK(rig.seconds_ejected(ProbeResult::accepted) == 0);
-  CHECK(rig.seconds_ejected(ProbeResult::timed_out) == 600);
+  CHECK(rig.seconds_ejected(ProbeResult::timed_out) == 1'000);
   rig.responding = {{"/web", 0}};  // as a last resort
+  CHECK(rig.seconds_ejected(ProbeResult::timed_out) == 20);
+  CHECK(rig.seconds_ejected(ProbeResult::accepted) == 0);
   CHECK(rig.seconds_ejected(ProbeResult::refused) == 20);
 }
 
