@@ -31,12 +31,13 @@ struct BackendState {
   std::string probe = {};    // the result of a test connection, if one was requested
   double share = 0;          // of this node's new connections, from 0 to 1
   Omittable<std::uint64_t> open_connections = {};  // only with least_connections
+  Omittable<bool> probe_passed = {};               // only with `probe`
 
   bool takes_connections() const { return state == "in"; }
 };
 BOOST_DESCRIBE_STRUCT(BackendState, (),
                       (endpoint, state, why, connections, task, agent, reason, last_resort, probe,
-                       share, open_connections))
+                       share, open_connections, probe_passed))
 
 /// One address of a VIP.
 struct VipReport {

@@ -1870,6 +1870,9 @@ components:
         probe:
           description: "`accepts connections`, `refuses connections` or `does not respond`; empty if the backend was not probed."
           type: string
+        probe_passed:
+          description: True if the probe found no fault. Omitted if the backend was not probed.
+          type: boolean
         share:
           description: The backend's current share of this node's new connections, from 0 to 1. With the ipvs driver, its relative weight.
           type: number

@@ -126,10 +126,15 @@ void check_kernel(const KernelView& view, const std::vector<BackendState>& state
   steps.add(Verdict::bad, "kernel", differs + "; the daemon repairs this within 30 s");
 }
 
+bool has_passed_probe(const BackendState& row) {
+  if (row.probe_passed.has_value()) return *row.probe_passed;
+  return row.probe == "accepts connections";  // daemons before 0.7.0 send only this fixed value
+}
+
 void report_probes(const std::vector<BackendState>& states, TraceReport& steps) {
   for (const BackendState& row : states) {
     if (row.probe.empty()) continue;
-    steps.check(row.probe == "accepts connections", "backend", row.endpoint + ' ' + row.probe);
+    steps.check(has_passed_probe(row), "backend", row.endpoint + ' ' + row.probe);
   }
 }
 

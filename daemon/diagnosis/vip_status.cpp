@@ -126,10 +126,12 @@ class BackendRows {
     row.last_resort = is_last_resort(backend);
     if (const auto probe = node_.probes.find(backend.endpoint); probe != node_.probes.end()) {
       row.probe = describe_probe(probe->second);
+      row.probe_passed = probe->second == ProbeResult::accepted;
     }
     if (reason == Reason::ok && endpoint == node_.inspected_endpoint &&
         vip_.vip.protocol == node_.inspected_protocol && !node_.inspection.cause.empty()) {
       row.probe = "has a fault: " + node_.inspection.cause + ". " + node_.inspection.next_step;
+      row.probe_passed = false;
     }
     if (reason == Reason::connection_refused || reason == Reason::connection_timeout) {
       row.why += describe_connection_failure(reason);

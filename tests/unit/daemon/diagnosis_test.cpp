@@ -118,9 +118,11 @@ TEST_CASE("a probe overrides the load balancer's last result") {
   NodeFindings node{.probes = {{at("10.0.0.1:80"), ProbeResult::refused}}};
   const TaskList tasks = shared_tasks({web_task(1)});
   CHECK(verdict_of(diagnose_vip(vip, tasks, node).status) == "failed connection_refused");
+  CHECK_FALSE(*diagnose_vip(vip, tasks, node).backends.at(0).probe_passed);
   vip.backends[0].fails = true;
   node.probes.begin()->second = ProbeResult::accepted;
   CHECK(diagnose_vip(vip, tasks, node).status.is_ok());
+  CHECK(*diagnose_vip(vip, tasks, node).backends.at(0).probe_passed);
 }
 
 TEST_CASE("a replaced task does not degrade its VIP") {
