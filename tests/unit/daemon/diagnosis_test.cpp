@@ -183,6 +183,30 @@ TEST_CASE("an ingress group that another load balancer may serve is no failure")
   CHECK(verdict("extrenal", {}) == "ok ok");
 }
 
+TEST_CASE("a label's value is shown only if its whole name is public") {
+  const auto is_shown = [](const std::string& name) {
+    Task exposed = web_task(1);
+    exposed.edge_labels = Shared{Labels{{"HAPROXY_" + name, "text"}}};
+    const auto labels = diagnose_app({.id = "/web", .tasks = shared_tasks({exposed})}).labels;
+    CHECK(labels.at(0).hidden == labels.at(0).value.empty());
+    CHECK(labels.at(1).value == "web.marathon:80/tcp");
+    return labels.at(0).value == "text";
+  };
+  for (const std::string name :
+       {"GROUP", "DEPLOYMENT_ALT_PORT", "DEPLOYMENT_COLOUR", "DEPLOYMENT_GROUP", "0_BACKEND_WEIGHT",
+        "0_BIND_ADDR", "0_ENABLED", "0_GROUP", "0_HTTP_BACKEND_PROXYPASS_PATH",
+        "0_HTTP_BACKEND_REVPROXY_PATH", "0_MODE", "0_PATH", "0_PORT", "0_REDIRECT_TO_HTTPS",
+        "0_SSL_CERT", "0_SSL_PASSTHROUGH", "0_STICKY", "0_USE_HSTS", "12_VHOST"}) {
+    CHECK_MESSAGE(is_shown(name), name);
+  }
+  for (const std::string name :
+       {"0_AUTH", "0_HTTP_FRONTEND_ACL", "0_HTTP_FRONTEND_ACL_WITH_PATH",
+        "0_HTTPS_FRONTEND_ACL_WITH_AUTH_AND_PATH", "0_HTTP_FRONTEND_ACL_WIHT_PATH", "0_SECRET_PATH",
+        "TOKEN_GROUP", "0_0_PATH", "_PATH", "0", "0_"}) {
+    CHECK_FALSE_MESSAGE(is_shown(name), name);
+  }
+}
+
 TEST_CASE("a node with outdated state does not blame an app for having no tasks") {
   DiagnosisInput facts{.id = "/web"};
   CHECK(verdict_of(diagnose_app(facts).status) == "failed no_tasks");
