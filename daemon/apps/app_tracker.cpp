@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/marathon_id.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
 #include "daemon/lb/listings.hpp"
@@ -51,6 +52,12 @@ void add_task(const Task& task, bool had_started, const AppTracker::LabelCheck& 
   if (is_faulty) ++app.faulty;
 }
 
+/// Since 1.8, Marathon relaunches a failed instance. Only a deployment creates a new one.
+bool is_new_instance(const Task& task) {
+  const auto id = parse_marathon_id(task.id);
+  return id && id->has_marker && id->counter == 1U;
+}
+
 /// Takes the change of a task that is already counted. A missing task counts as stopping.
 void record_history(const Task* before, const Task* after, bool had_started, TrackedApp& app,
                     TimePoint now) {
@@ -78,7 +85,7 @@ void record_history(const Task* before, const Task* after, bool had_started, Tra
     }
   }
   if (kills.count == 0) return;
-  if (before == nullptr) kills.replacements.insert(key_of(*after));
+  if (before == nullptr && !is_new_instance(*after)) kills.replacements.insert(key_of(*after));
   if (after == nullptr) kills.replacements.erase(key_of(*before));
 }
 

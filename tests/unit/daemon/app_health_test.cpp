@@ -277,6 +277,28 @@ TEST_CASE_FIXTURE(WebApp, "a deployment that replaces unhealthy tasks is no cras
   CHECK(state(31) == "ok ok");
 }
 
+TEST_CASE_FIXTURE(WebApp, "tasks that end unhealthy are a loop only if Marathon relaunches them") {
+  bool is_deployment = false;
+  SUBCASE("a health check kills them") {}
+  SUBCASE("they fail their check while deployments stop them") {
+    is_deployment = true;
+  }
+  const auto launch = [&](int generation, Health check) {
+    const std::string number = std::to_string(generation);
+    Task made = instance(1, check);
+    made.id = TaskId{"web.instance-5f1c2a3e-7b1d-11ee-b962-0242ac12000" +
+                     (is_deployment ? number + "._app.1" : "0._app." + number)};
+    return made;
+  };
+  apply(0, {added(launch(1, Health::healthy))});
+  for (const int old : {1, 2, 3}) {
+    apply(old * 30, {changed(launch(old, Health::healthy), launch(old, Health::unhealthy))});
+    apply(old * 30 + 6, {removed(launch(old, Health::unhealthy))});
+    apply(old * 30 + 7, {added(launch(old + 1, Health::healthy))});
+  }
+  CHECK(state(100) == (is_deployment ? "ok ok" : "degraded crash_loop"));
+}
+
 TEST_CASE_FIXTURE(WebApp, "tasks that never pass their check are a loop in the third generation") {
   const auto starting = [](int number) {
     Task made = instance(number, Health::unchecked);
