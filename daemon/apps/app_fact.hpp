@@ -48,6 +48,8 @@ struct AppFact {
 };
 using AppFactList = std::vector<AppFact>;
 
+/// A failure has the time of its sample, which is up to this much later.
+inline constexpr std::chrono::seconds kSampleLag{7};
 /// Fewer failures of clients are isolated errors.
 inline constexpr std::uint64_t kMinClientFailures = 10;
 

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/gossip_tags.hpp"
 #include "base/text.hpp"
+#include "daemon/edge/edge_tag.hpp"
 #include "daemon/http/responses.hpp"
 #include "daemon/lb/listings.hpp"
 
@@ -17,8 +19,6 @@ constexpr std::int64_t kSlowStartDelay = 600;  // a new task may start this slow
 constexpr std::int64_t kCrashMemory = 60;      // a complete app has recovered after this long
 constexpr std::int64_t kSettleTime = AppTracker::kSettleTime.count();
 constexpr std::int64_t kRecentRefusal = 10;  // two samples
-/// A failure has the time of its sample, which is up to this much later.
-constexpr std::chrono::seconds kSampleLag{7};
 
 std::string describe_caller(const AppFact& fact) {
   if (fact.kind == FactKind::route) return "ingress clients on " + fact.node;
@@ -39,6 +39,13 @@ bool spans_recovery(const TrackedApp& app, const AppFact& fact) {
     return fact.first < recovery + kSampleLag && recovery + kSampleLag < fact.last;
   };
   return counts_clients(fact) && is_lasting(fact) && std::ranges::any_of(app.recoveries, is_within);
+}
+
+/// Returns true if the route has failed while the app had usable tasks, so that no outage of the
+/// tasks explains its errors.
+bool fails_despite_tasks(const TrackedApp& app, const AppFact& fact) {
+  return app.route_failed_at > fact.first ||
+         (app.is_up && fact.last >= app.up_or_down_since + kSampleLag);
 }
 
 Severity severity_of(bool serves) {
@@ -83,6 +90,7 @@ class AppAssessment {
     }
     if (app_.is_up) check_traffic();
     check_flapping();
+    if (!app_.is_up) check_restart();
     if (app_.is_up) check_other_conditions();
     return std::move(health_);
   }
@@ -193,7 +201,10 @@ class AppAssessment {
       if (explains_route_errors(fact)) check_unserved(fact);
     }
     for (const AppFact& fact : facts_) {
-      if (is_resolved(app_, fact, context_.now)) continue;
+      if (is_resolved(app_, fact, context_.now)) {
+        if (fact.kind == FactKind::route && fails_despite_tasks(app_, fact)) check_new_tasks(fact);
+        continue;
+      }
       if (fact.kind == FactKind::refused && is_lasting(fact)) check_refusals(fact);
       if (fact.kind == FactKind::backends) check_backends(fact);
       if (fact.kind == FactKind::route) check_route(fact);
@@ -221,9 +232,11 @@ class AppAssessment {
   }
 
   bool do_all_edge_nodes_report(Reason reason) const {
-    return std::ranges::all_of(context_.edge_nodes, [&](const std::string& node) {
-      return std::ranges::any_of(
-          facts_, [&](const AppFact& fact) { return fact.reason == reason && fact.node == node; });
+    return std::ranges::all_of(context_.edge_nodes, [&](const Member& node) {
+      if (reason == Reason::edge && !may_serve_any_group(node, app_.edge_groups)) return true;
+      return std::ranges::any_of(facts_, [&](const AppFact& fact) {
+        return fact.reason == reason && fact.node == node.address();
+      });
     });
   }
 
@@ -238,7 +251,8 @@ class AppAssessment {
     if (fact.reason == Reason::edge) {
       serves |= !do_all_edge_nodes_report(fact.reason);
       subject = "the ingress on " + fact.node + ": ";
-    } else if (group_of(fact.reason) == ReasonGroup::route) {
+    } else if (group_of(fact.reason) == ReasonGroup::route ||
+               group_of(fact.reason) == ReasonGroup::task_fault) {
       subject = "route " + fact.target + " on " + fact.node + ": ";
     }
     if (!serves && health_.status.reason == "route_errors" && !health_.status.has_failed()) {
@@ -291,6 +305,21 @@ class AppAssessment {
     add_fault(std::move(status), fact.first);
   }
 
+  /// New tasks may fail like the old ones, so the fault and its alert last until the fact expires.
+  void check_new_tasks(AppFact fact) {
+    fact.is_partial = true;
+    fact.detail += "; the tasks have since recovered or been replaced";
+    check_route(fact);
+  }
+
+  /// A restart of all tasks does not interrupt the fault of a route.
+  void check_restart() {
+    if (age(app_.up_or_down_since) >= kRestartDelay) return;
+    for (const AppFact& fact : facts_) {
+      if (fact.kind == FactKind::route && fails_despite_tasks(app_, fact)) check_route(fact);
+    }
+  }
+
   /// If clients have failed before and after a recovery, the fault continues through the next one.
   void check_flapping() {
     for (const AppFact& fact : facts_) {
@@ -329,12 +358,39 @@ bool is_resolved(const TrackedApp& app, const AppFact& fact, TimePoint now) {
                     kSampleLag;
 }
 
-bool is_obsolete(const TrackedApp& app, const AppFact& fact, TimePoint now) {
-  return fact.kind == FactKind::route && is_resolved(app, fact, now) && !spans_recovery(app, fact);
+bool is_obsolete(const TrackedApp& app, const AppFact& fact) {
+  return fact.kind == FactKind::route && app.is_up && !fails_despite_tasks(app, fact) &&
+         !spans_recovery(app, fact);
+}
+
+AppFactList find_lost_ingress(const AppTracker& tracker, const std::vector<Member>& members) {
+  std::vector<Member> down;
+  std::vector<Member> others;  // HAProxy keeps serving while its daemon is down
+  for (const Member& node : members) {
+    if (node.tag(kEdgeTag))
+      (node.status == MemberStatus::host_down ? down : others).push_back(node);
+  }
+  AppFactList facts;
+  for (const Member& node : down) {
+    for (const auto& [id, app] : tracker.apps()) {
+      const std::set<std::string>& groups = app.edge_groups;
+      const auto may_serve = [&](const Member& other) {
+        return may_serve_any_group(other, groups);
+      };
+      if (groups.empty() || !serves_any_group(node, groups) ||
+          std::ranges::any_of(others, may_serve))
+        continue;
+      facts.push_back(
+          unserved_fact(id, diagnosis(Severity::failed, Reason::edge, "the host is down")));
+      facts.back().node = node.address();
+    }
+  }
+  return facts;
 }
 
 bool has_vip_outage(const TrackedApp& app, const api::AppHealth& health, TimePoint now) {
-  if (!health.status.has_failed()) return false;
+  if (!health.status.has_failed() || parse_reason(health.status.reason) == Reason::route_errors)
+    return false;
   if (parse_reason(health.status.reason) == Reason::crash_loop) {
     const bool is_harmless_gap =
         now < app.stable_until + kVipOutageDelay && health.failed_attempts < kMinClientFailures;

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "api/diagnosis.hpp"
+#include "base/member.hpp"
 #include "daemon/apps/app_fact.hpp"
 #include "daemon/apps/app_tracker.hpp"
 #include "daemon/health/health.hpp"
@@ -19,7 +20,7 @@ struct HealthContext {
   /// Unreachable for Mesos, but their hosts are not known to be down, so their tasks may serve.
   std::set<AgentId> lost_agents = {};
   std::set<TaskKey> canceled_tasks = {};  // see Scheduler::canceled_tasks()
-  std::set<std::string> edge_nodes = {};  // the addresses of those that serve
+  std::vector<Member> edge_nodes = {};    // those that serve
   bool is_partitioned = false;            // this node
 };
 
@@ -33,7 +34,10 @@ api::Diagnosis assess_route(const AppFact& fact);
 /// Returns true if the tasks that these failures concern have since recovered or been replaced.
 bool is_resolved(const TrackedApp& app, const AppFact& fact, TimePoint now);
 /// Returns true for route errors that no verdict needs. Release 0.5.0 would still count them.
-bool is_obsolete(const TrackedApp& app, const AppFact& fact, TimePoint now);
+bool is_obsolete(const TrackedApp& app, const AppFact& fact);
+
+/// Returns a fact for each app whose edge nodes are all on hosts that are down.
+AppFactList find_lost_ingress(const AppTracker& tracker, const std::vector<Member>& members);
 
 /// Returns true if the app has been unable to serve for long enough to report its VIPs.
 bool has_vip_outage(const TrackedApp& app, const api::AppHealth& health, TimePoint now);

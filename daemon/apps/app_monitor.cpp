@@ -218,6 +218,10 @@ void AppMonitor::sample_conditions() {
   std::ranges::move(modules_.edge.unserved_routes(), std::back_inserter(unserved));
   for (const auto& source : sources_) std::ranges::move(source(), std::back_inserter(unserved));
   for (AppFact& fact : unserved) fact.node = address_;
+  if (modules_.state.cluster().leading() && !node_faults_.contains("cut_off")) {
+    std::ranges::move(find_lost_ingress(tracker_, *modules_.gossip.advertised_members()),
+                      std::back_inserter(unserved));
+  }
   has_outage_condition_ = !std::ranges::all_of(unserved, &AppFact::is_partial);
   local_.replace(FactKind::unserved, std::move(unserved), Clock::now());
 }
@@ -274,10 +278,7 @@ asio::awaitable<void> AppMonitor::update_records() {
   co_await pause();
   const TimePoint now = Clock::now();
   Facts facts = known_facts();
-  for (const AppFact& fact : facts) {
-    if (fact.kind == FactKind::task_failures) tracker_.add(fact.app, now);
-    if (fact.kind == FactKind::not_queued) tracker_.defer_launch(fact.app, now);
-  }
+  for (const AppFact& fact : facts) tracker_.observe(fact, now);
   tracker_.set_configured(instance_counts, now);
   tracker_.expire(now);
   const bool is_settled = facts.empty() && tracker_.unsettled().empty() && backend_outages_.empty();
@@ -301,9 +302,9 @@ asio::awaitable<void> AppMonitor::update_records() {
 
 AppMonitor::Facts AppMonitor::local_facts(const std::string& id) const {
   Facts facts = id.empty() ? local_.list() : local_.list(id);
-  std::erase_if(facts, [this, now = Clock::now()](const AppFact& fact) {
+  std::erase_if(facts, [this](const AppFact& fact) {
     const auto app = tracker_.apps().find(fact.app);
-    return app != tracker_.apps().end() && is_obsolete(app->second, fact, now);
+    return app != tracker_.apps().end() && is_obsolete(app->second, fact);
   });
   return facts;
 }
@@ -317,14 +318,11 @@ AppMonitor::Facts AppMonitor::known_facts() const {
 // ---- Records ----
 
 HealthContext AppMonitor::context() const {
-  HealthContext out{.now = Clock::now(),
-                    .lost_agents = unreachable_agents_on_live_hosts(modules_.state.cluster()),
-                    .canceled_tasks = modules_.scheduler.canceled_tasks(),
-                    .is_partitioned = node_faults_.contains("cut_off")};
-  for (const Member& member : modules_.gossip.members_with_tag(kEdgeTag)) {
-    if (!member.endpoints.empty()) out.edge_nodes.insert(member.endpoints[0].address.to_string());
-  }
-  return out;
+  return {.now = Clock::now(),
+          .lost_agents = unreachable_agents_on_live_hosts(modules_.state.cluster()),
+          .canceled_tasks = modules_.scheduler.canceled_tasks(),
+          .edge_nodes = modules_.gossip.members_with_tag(kEdgeTag),
+          .is_partitioned = node_faults_.contains("cut_off")};
 }
 
 std::map<std::string, AppMonitor::Facts> AppMonitor::select_apps(Facts facts,

@@ -6,6 +6,7 @@
 #include "base/marathon_id.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
+#include "daemon/diagnosis/app_labels.hpp"
 #include "daemon/lb/listings.hpp"
 
 namespace muster::daemon {
@@ -138,7 +139,10 @@ void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels
       if (app.tasks_by_name.empty() && !app.is_up) reset_history(app, now);
     }
     add_task(*after, had_started, check_labels, app);
-    if (task_reason(*after) == Reason::ok) app.progress_at = now;
+    if (task_reason(*after) == Reason::ok) {
+      app.progress_at = now;
+      app.edge_groups = edge_groups_of({after});
+    }
     record_history(before.get(), after.get(), had_started, app, now);
     // The history of the first state is unknown. A restart must neither hide nor invent an outage.
     app.may_have_served |= !has_complete_state_;
@@ -207,12 +211,20 @@ void AppTracker::add(const std::string& id, TimePoint now) {
   update(id, entry->second, now);
 }
 
-void AppTracker::defer_launch(const std::string& id, TimePoint now) {
-  const auto entry = apps_.find(id);
-  if (entry == apps_.end() || !entry->second.may_await_deployment()) return;
+void AppTracker::observe(const AppFact& fact, TimePoint now) {
+  // The tasks may have ended before this node saw them.
+  if (fact.kind == FactKind::task_failures) add(fact.app, now);
+  const auto entry = apps_.find(fact.app);
+  if (entry == apps_.end()) return;
   TrackedApp& app = entry->second;
-  if (!app.is_up) app.up_or_down_since = now;
-  app.incomplete_since = app.changed_at = now;
+  if (fact.kind == FactKind::route && app.is_up && fact.last >= app.up_or_down_since + kSampleLag) {
+    app.route_failed_at = std::max(app.route_failed_at, fact.last);
+  }
+  if (fact.kind == FactKind::not_queued && app.may_await_deployment()) {
+    // The time in which the scheduler must launch the tasks starts again.
+    if (!app.is_up) app.up_or_down_since = now;
+    app.incomplete_since = app.changed_at = now;
+  }
 }
 
 void AppTracker::expire(TimePoint now) {

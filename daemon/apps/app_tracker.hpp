@@ -11,7 +11,7 @@
 
 #include "base/cluster_delta.hpp"
 #include "base/time.hpp"
-#include "daemon/diagnosis/reasons.hpp"
+#include "daemon/apps/app_fact.hpp"
 
 namespace muster::daemon {
 
@@ -50,6 +50,7 @@ struct TrackedApp {
   std::vector<VipLabel> ended_task_vips = {};  // of the task that ended last
   bool has_kept_vip = false;                   // when it last dropped a VIP, it kept another one
   std::map<TaskKey, ImpairedTask> impaired = {};
+  std::set<std::string> edge_groups = {};        // of the latest usable task
   std::optional<std::uint32_t> configured = {};  // by the scheduler; 0 after a deletion
   bool is_deleted = false;
   TimePoint configured_at = {};
@@ -68,7 +69,8 @@ struct TrackedApp {
   std::optional<TimePoint> incomplete_since = {};  // since when instances are missing
   TimePoint progress_at = {};                      // when a task last became usable
   TimePoint changed_at = {};
-  TimePoint shrunk_at = {};  // when a task last stopped being usable
+  TimePoint shrunk_at = {};                      // when a task last stopped being usable
+  TimePoint route_failed_at = TimePoint::min();  // when requests last failed despite usable tasks
   /// When each usable task became so, oldest first. Assumes that the oldest task ends first.
   std::vector<TimePoint> usable_since = {};
   std::vector<TimePoint> recoveries =
@@ -96,10 +98,8 @@ class AppTracker {
   /// Takes the result of Scheduler::instance_counts().
   void set_configured(const std::map<std::string, std::optional<std::uint32_t>>& counts,
                       TimePoint now);
-  /// Adds an app whose tasks may have ended before this node saw them.
-  void add(const std::string& id, TimePoint now);
-  /// Restarts the time in which the scheduler must launch the app's tasks.
-  void defer_launch(const std::string& id, TimePoint now);
+  /// Adds a current fact to the history of its app.
+  void observe(const AppFact& fact, TimePoint now);
   void expire(TimePoint now);
 
   const std::map<std::string, TrackedApp>& apps() const noexcept { return apps_; }
@@ -112,6 +112,7 @@ class AppTracker {
   std::vector<std::string> apps_named(const std::string& name) const;
 
  private:
+  void add(const std::string& id, TimePoint now);
   void index_vips(const std::string& id, TrackedApp& app);
   void unindex_vips(const std::string& id, const TrackedApp& app);
   void update(const std::string& id, TrackedApp& app, TimePoint now);

@@ -203,7 +203,8 @@ class AppDiagnosis {
     for (const DiagnosisInput::Part& part : input_.parts) {
       served.insert(part.facts.edge_groups.begin(), part.facts.edge_groups.end());
     }
-    if (app_.routes.empty()) add(diagnose_edge_group(input_.tasks, served));
+    if (app_.routes.empty() && !input_.lacks_edge_part)
+      add(diagnose_edge_group(input_.tasks, served));
   }
 
   void add_policy() {

@@ -33,6 +33,7 @@ struct DiagnosisInput {
   std::string domain = {};
   NodeFindings node = {};
   std::vector<Part> parts = {};
+  bool lacks_edge_part = false;  // a node that may route the app has not responded
   api::AppHealth health = {};
 };
 

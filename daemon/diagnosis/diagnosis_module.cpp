@@ -18,8 +18,10 @@
 #include "base/task_identity.hpp"
 #include "daemon/apps/app_monitor.hpp"
 #include "daemon/diagnosis/app_directory.hpp"
+#include "daemon/diagnosis/app_labels.hpp"
 #include "daemon/diagnosis/port_inspection.hpp"
 #include "daemon/edge/edge_module.hpp"
+#include "daemon/edge/edge_tag.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/health/health_module.hpp"
 #include "daemon/lb/dry_run.hpp"
@@ -419,12 +421,18 @@ asio::awaitable<Reply> DiagnosisModule::complete_app(DiagnosisInput input, bool 
   const ClusterQueries::Responses responses =
       co_await modules_.gossip.queries().run(std::move(query));
   std::vector<api::UnreachableNode> unheard;
+  const gossip::MemberList members = modules_.gossip.advertised_members();
+  const std::set<std::string> groups = edge_groups_of(input.tasks);
   for (const NodeResponse& response : *responses) {
     if (response.result == QueryResult::ok) {
       ErrorCode ignored;
       input.parts.push_back(
           {response.address, api::from_json<api::AppPart>(json::parse(response.text, ignored))});
-    } else if (response.status != MemberStatus::left) {
+      continue;
+    }
+    const auto member = std::ranges::find(*members, response.node, &Member::id);
+    input.lacks_edge_part |= member != members->end() && may_serve_any_group(*member, groups);
+    if (response.status != MemberStatus::left) {
       unheard.push_back({response.address, failure_reason(response)});
     }
   }

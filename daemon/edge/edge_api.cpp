@@ -333,6 +333,26 @@ bool has_open_route(const edge::Edge& edge, const std::string& app) {
   return false;
 }
 
+/// Returns the ports whose requests go to another app, because this node cannot connect to their
+/// instances. They have no route errors that would show the fault.
+std::set<AppPort> find_bypassed_ports(const edge::Edge& edge) {
+  const auto fails = [](const edge::Instance& one) {
+    return one.failure != edge::ConnectFailure::none;
+  };
+  std::set<AppPort> unreachable;
+  std::set<AppPort> bypassed;
+  for (const auto& [port, served] : edge.apps().ports()) {
+    if (served.rules.availability == edge::Availability::usable) continue;
+    if (std::ranges::none_of(served.instances, fails)) continue;
+    (served.rules.canary_percent ? bypassed : unreachable).insert(port);
+  }
+  if (unreachable.empty()) return bypassed;  // the search below visits every route
+  for (const edge::Shadowed& route : edge.apps().routes().shadowed()) {
+    if (unreachable.contains(route.loser)) bypassed.insert(route.loser);
+  }
+  return bypassed;
+}
+
 void add_label_facts(const edge::Edge& edge, const cluster::Table& view, AppFactList& facts) {
   for (const auto& [app, problems] : edge.apps().problems()) {
     const auto port = edge.apps().ports().lower_bound({app, 0});
@@ -439,10 +459,11 @@ AppFactList find_unserved_routes(const edge::Edge& edge, const edge::Certificate
   if (has_conflicts) context.shadowed = shadowed_routes(edge);
   const bool has_node_fault = !context.haproxy.answers || !context.haproxy.last_error.empty() ||
                               context.haproxy.at_connection_limit;
+  const std::set<AppPort> bypassed = find_bypassed_ports(edge);
   AppFactList facts;
   for (const auto& [port, served] : edge.apps().ports()) {
     const bool is_suspect =
-        has_node_fault || served.omission != edge::Omission::none ||
+        has_node_fault || bypassed.contains(port) || served.omission != edge::Omission::none ||
         std::ranges::any_of(served.rules.hosts, is_expired) ||
         edge.proxy().excluded_ports().contains(port) ||
         edge.proxy().closed_ports().contains(port) ||
@@ -452,7 +473,9 @@ AppFactList find_unserved_routes(const edge::Edge& edge, const edge::Certificate
     const Reason reason = parse_reason(route.status.reason);
     const bool is_unserved = reason == Reason::edge || reason == Reason::policy_denied ||
                              reason == Reason::route_rejected || reason == Reason::route_shadowed;
-    if (!is_unserved || route.routes.empty()) continue;
+    const bool is_unreachable = bypassed.contains(port) && (reason == Reason::connection_refused ||
+                                                            reason == Reason::connection_timeout);
+    if (!(is_unserved || is_unreachable) || route.routes.empty()) continue;
     facts.push_back(
         unserved_fact(app_of_port(port, served, view), route.status, route.routes.front()));
     facts.back().is_partial |=

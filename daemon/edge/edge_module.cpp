@@ -19,6 +19,7 @@
 #include "daemon/edge/edge_api.hpp"
 #include "daemon/edge/edge_certificates.hpp"
 #include "daemon/edge/edge_health.hpp"
+#include "daemon/edge/edge_tag.hpp"
 #include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/scheduler.hpp"
@@ -158,7 +159,7 @@ void EdgeModule::update_knowledge() {
 /// Updates `edge.mesos`, which resolves to all healthy edge nodes.
 void EdgeModule::update_dns_names() {
   const bool serves = edge_ != nullptr && edge_->is_ready();
-  gossip_.set_tag(kEdgeTag, serves ? "yes" : "");
+  gossip_.set_tag(kEdgeTag, serves ? edge_tag(runtime_.config.edge.scope.groups) : "");
   std::set<IpAddress> addresses;
   for (const Member& member : gossip_.members_with_tag(kEdgeTag)) {
     if (!member.endpoints.empty()) addresses.insert(member.endpoints.front().address);

@@ -7,8 +7,10 @@
 
 #include <doctest/doctest.h>
 
+#include "base/gossip_tags.hpp"
 #include "daemon/apps/app_metrics.hpp"
 #include "daemon/apps/local_app_facts.hpp"
+#include "daemon/edge/edge_tag.hpp"
 #include "tests/support/lb_samples.hpp"
 
 namespace muster::daemon {
@@ -24,6 +26,21 @@ Task instance(int number, Health health = Health::healthy) {
   Task made = task("web." + std::to_string(number), {named("web.marathon", 80)}, {"10.0.0.1:80"});
   made.health = health;
   return made;
+}
+
+Task exposed_instance() {
+  Task made = instance(1);
+  made.edge_labels = Shared{Labels{{"HAPROXY_GROUP", "external"}}};
+  return made;
+}
+
+Member edge_node(const char* name, const std::vector<std::string>& groups = {},
+                 MemberStatus status = MemberStatus::alive) {
+  Member member;
+  member.id = NodeId{name};
+  member.status = status;
+  member.metadata.emplace(kEdgeTag, edge_tag(groups));
+  return member;
 }
 
 /// The app `/web`, which is deployed after the daemon's start.
@@ -62,6 +79,7 @@ struct WebApp {
   }
   api::AppHealth health(int second) {
     facts.expire(time_at(second));
+    for (const AppFact& fact : facts.list()) tracker.observe(fact, time_at(second));
     return assess_app(tracker.apps().at("/web"), facts.list(),
                       {time_at(second), lost_agents, canceled_tasks, edge_nodes});
   }
@@ -77,7 +95,7 @@ struct WebApp {
   LocalAppFacts facts;
   std::set<AgentId> lost_agents;
   std::set<TaskKey> canceled_tasks;
-  std::set<std::string> edge_nodes;
+  std::vector<Member> edge_nodes;
 };
 
 TEST_CASE_FIXTURE(WebApp, "a crash loop outlives the tasks, and ends with the failures") {
@@ -207,16 +225,56 @@ TEST_CASE_FIXTURE(WebApp, "a few errors, or one burst of them, raise nothing") {
   CHECK(state(205) == "ok ok");
 }
 
-TEST_CASE_FIXTURE(WebApp, "errors end with a new release, but not with a scaling") {
+TEST_CASE_FIXTURE(WebApp, "an outage ends with a new release, but not with a scaling") {
   apply(0, {added(instance(1))});
   for (const int second : {100, 105, 110}) requests(second, 20, 20);
   apply(111, {added(instance(2))});
   CHECK(state(111) == "failed route_errors");
   apply(112, {removed(instance(1))});
   requests(115, 8, 20);
-  CHECK(state(115) == "ok ok");
+  CHECK(state(115) == "degraded route_errors");
   requests(120, 20, 20);
   CHECK(health(120).since_seconds == 20);
+}
+
+TEST_CASE_FIXTURE(WebApp, "restarts that do not help never interrupt the fault of a route") {
+  int gap = 0;
+  SUBCASE("the new task starts first") {}
+  SUBCASE("the only task stops first") {
+    gap = 12;
+  }
+  apply(0, {added(instance(2))});
+  for (int second = 100; second <= 270; ++second) {
+    CAPTURE(second);
+    if (second % 5 == 0) requests(second, 20, 20);
+    if (second < 110) continue;
+    if (second % 40 == gap) apply(second, {added(instance(second / 40))});
+    if (second % 40 == 0) apply(second, {removed(instance(second / 40 - 1))});
+    REQUIRE(health(second).status.reason == "route_errors");
+    REQUIRE(health(second).since_seconds == second - 100);
+    REQUIRE_FALSE(is_obsolete(tracker.apps().at("/web"), facts.list().at(0)));
+    REQUIRE_FALSE(has_outage(second));
+  }
+  CHECK(state(300) == "ok ok");
+}
+
+TEST_CASE_FIXTURE(WebApp, "the fault of a route ends if no task returns and none is wanted") {
+  apply(0, {added(instance(1))});
+  for (const int second : {100, 105, 110}) requests(second, 20, 20);
+  CHECK(state(110) == "failed route_errors");
+  apply(110, {removed(instance(1))});
+  requests(170, 20, 20);
+  CHECK(state(170) == "inactive no_tasks");
+}
+
+TEST_CASE_FIXTURE(WebApp, "the errors during the restarts of a working app are no fault") {
+  apply(0, {added(instance(2))});
+  for (int second = 120; second < 240; second += 5) {
+    if (second % 40 == 0) apply(second, {removed(instance(second / 40 - 1))});
+    if (second % 40 == 15) apply(second, {added(instance(second / 40))});
+    requests(second, second % 40 <= 20 ? 20 : 0, 20);
+    CHECK_FALSE(health(second).since_seconds.has_value());
+  }
 }
 
 TEST_CASE_FIXTURE(WebApp, "an app fails while clients call the VIP that it has renamed") {
@@ -336,7 +394,6 @@ TEST_CASE_FIXTURE(WebApp, "the time for a launch starts when the deployment reac
   scale(0, 1);
   facts.replace(FactKind::not_queued, {{"/web", FactKind::not_queued}}, time_at(700));
   CHECK(state(700) == "inactive starting");
-  tracker.defer_launch("/web", time_at(700));
   facts.replace(FactKind::not_queued, {}, time_at(701));
   CHECK(state(719) == "inactive no_tasks");
   CHECK(state(720) == "failed no_tasks");
@@ -350,10 +407,43 @@ TEST_CASE_FIXTURE(WebApp, "the fault of an edge node fails an app unless another
   CHECK(state(110) == "ok ok");
   repeat(115, 115, down);
   CHECK(state(115) == "failed edge");
-  edge_nodes = {"b"};
+  edge_nodes = {edge_node("b")};
   CHECK(state(115) == "degraded edge");
   facts.replace(FactKind::unserved, {}, time_at(116));
   CHECK(state(116) == "ok ok");
+}
+
+TEST_CASE_FIXTURE(WebApp, "only an edge node of the app's group can replace a failed one") {
+  apply(0, {added(exposed_instance())});
+  repeat(100, 115,
+         {.app = "/web", .kind = FactKind::unserved, .node = "a", .reason = Reason::edge});
+  const auto state_with = [this](const std::vector<std::string>& groups) {
+    edge_nodes = {edge_node("b", groups)};
+    return state(115);
+  };
+  CHECK(state_with({"internal"}) == "failed edge");
+  CHECK(state_with({"internal", "External"}) == "degraded edge");
+  CHECK(state_with({"*"}) == "degraded edge");
+  CHECK(state_with({}) == "degraded edge");                       // an earlier release
+  CHECK(state_with({std::string(200, 'x')}) == "degraded edge");  // too long to advertise
+}
+
+TEST_CASE_FIXTURE(WebApp, "an app loses its ingress with the last edge host of its group") {
+  using enum MemberStatus;
+  const auto is_lost = [this](const std::vector<Member>& members) {
+    return !find_lost_ingress(tracker, members).empty();
+  };
+  apply(0, {added(instance(2))});
+  CHECK_FALSE(is_lost({edge_node("a", {"*"}, host_down)}));
+  apply(0, {added(exposed_instance())});
+  const Member dead = edge_node("a", {"external"}, host_down);
+  CHECK(is_lost({dead}));
+  CHECK(is_lost({dead, edge_node("b", {"internal"})}));
+  CHECK_FALSE(is_lost({dead, edge_node("b")}));
+  CHECK_FALSE(is_lost({edge_node("a", {"internal"}, host_down), edge_node("b", {}, host_down)}));
+  for (const MemberStatus status : {alive, left, daemon_down}) {
+    CHECK_FALSE(is_lost({dead, edge_node("b", {"external"}, status)}));
+  }
 }
 
 TEST_CASE_FIXTURE(WebApp, "closed containers degrade an app, and then fail it") {
@@ -426,7 +516,7 @@ TEST_CASE_FIXTURE(WebApp, "a dead route with few requests fails within 30 s") {
 
 TEST_CASE_FIXTURE(WebApp, "only their own cause replaces the errors of a route") {
   apply(0, {added(instance(1))});
-  edge_nodes = {"10.0.0.9"};
+  edge_nodes = {edge_node("10.0.0.9")};
   for (const int second : {105, 110, 115}) requests(second, 10, 20);
   const auto state_with = [this](Reason reason, const char* node, const char* route) {
     repeat(100, 115, {"/web", FactKind::unserved, node, {}, route, {}, 0, 0, reason});
@@ -542,16 +632,16 @@ TEST_CASE("harmless mistakes and the faults of an edge node have no fault series
 
 TEST_CASE_FIXTURE(WebApp, "the errors of a route are obsolete after a recovery, unless it flaps") {
   const Task sick = instance(1, Health::unhealthy);
-  const auto is_obsolete_at = [this](int second) {
-    return is_obsolete(tracker.apps().at("/web"), facts.list().at(0), time_at(second));
+  const auto is_obsolete_now = [this] {
+    return is_obsolete(tracker.apps().at("/web"), facts.list().at(0));
   };
   apply(0, {added(instance(1))});
   for (const int start : {100, 130}) {
     apply(start, {changed(instance(1), sick)});
     for (const int second : {start, start + 10}) requests(second, 20, 20);
-    CHECK_FALSE(is_obsolete_at(start + 10));
+    CHECK_FALSE(is_obsolete_now());
     apply(start + 10, {changed(sick, instance(1))});
-    CHECK(is_obsolete_at(start + 11) == (start == 100));
+    CHECK(is_obsolete_now() == (start == 100));
   }
 }
 
