@@ -39,6 +39,20 @@ bool needs_alert(const api::Diagnosis& status) {
   return status.has_failed() || !is_mistake;
 }
 
+/// Returns the number of the app's virtual hosts that an edge node has closed. HAProxy has no
+/// counters for them. Service ports are excluded, because Marathon also assigns unused ones.
+std::size_t count_closed_routes(const api::AppHealth& health) {
+  std::set<std::string> routes;
+  for (const api::AppFact& fact : health.facts) {
+    const Reason reason = parse_reason(fact.reason);
+    if (reason != Reason::label_invalid && reason != Reason::route_rejected) continue;
+    if (!fact.partial && !fact.target.empty() && !fact.target.starts_with(':')) {
+      routes.insert(fact.target);
+    }
+  }
+  return health.status.has_failed() ? routes.size() : 0;
+}
+
 }  // namespace
 
 void AppMetrics::update(const std::map<std::string, api::AppHealth>& apps, const std::string& node,
@@ -50,6 +64,8 @@ void AppMetrics::update(const std::map<std::string, api::AppHealth>& apps, const
                           "Unix time at which the fault of a degraded or failed app began");
   auto refused = new_family("muster_app_refused_connections_total",
                             "Connections to an app's VIP that this node has refused in an outage");
+  auto closed = new_family("muster_app_closed_routes",
+                           "Virtual hosts of a failed app that the ingress has closed");
   auto vips = new_family("muster_app_vip_info", "1 for each VIP name of an app");
   auto exported = convert_all(apps, [](const auto& entry) { return &entry; });
   std::ranges::stable_sort(exported, {}, [](auto* entry) {
@@ -67,6 +83,8 @@ void AppMetrics::update(const std::map<std::string, api::AppHealth>& apps, const
       if (fact.kind != "refused" || fact.node != node) continue;
       add_series(refused, app, fact.failed, {{"target", fact.target}, {"caller", fact.caller}});
     }
+    if (const auto routes = count_closed_routes(health); routes > 0)
+      add_series(closed, app, routes);
     std::set<std::string> names;
     for (const std::string& label : health.vips) names.insert(label.substr(0, label.rfind(':')));
     for (const std::string& name : names) add_series(vips, app, 1, {{"name", name}});
@@ -80,7 +98,7 @@ void AppMetrics::update(const std::map<std::string, api::AppHealth>& apps, const
     empty.metric.back().gauge.value = 1;
   }
   const std::scoped_lock lock{mutex_};
-  families_ = {usable, wanted, start, refused, vips, empty};
+  families_ = {usable, wanted, start, refused, closed, vips, empty};
 }
 
 std::vector<prometheus::MetricFamily> AppMetrics::Collect() const {
