@@ -423,6 +423,7 @@ void Kernel::finish_read(ReadResult result, std::uint64_t epoch, bool exclusive)
   }
   read_took_ = result.took;
   if (const std::size_t tables = result.state->repaired_tables; tables > 0) {
+    if (has_unconfirmed_change_) report_foreign_change();
     shared_.metrics.repairs.Increment(static_cast<double>(tables));
     shared_.log.warn(line("restored nftables rules that differed from the expected rules"));
     rules_were_missing_ = true;
@@ -450,6 +451,7 @@ void Kernel::finish_read(ReadResult result, std::uint64_t epoch, bool exclusive)
   if (first) on_known_late();
   const std::size_t repairs = first ? 0 : different;
   shared_.metrics.repairs.Increment(static_cast<double>(repairs));
+  if (std::exchange(has_unconfirmed_change_, false) && repairs > 0) report_foreign_change();
   if (repairs > 0) {
     shared_.log.warn(line("the kernel state differs from the expected state; repairing it"));
     rules_were_missing_ = true;
@@ -469,9 +471,15 @@ void Kernel::compared() {
   wake();
 }
 
-void Kernel::foreign_change() {
+void Kernel::report_foreign_change() {
+  has_unconfirmed_change_ = false;
   shared_.metrics.foreign.Increment();
   shared_.log.warn(line("another process changed muster's kernel state; reconciling"));
+}
+
+void Kernel::foreign_change(bool is_unconfirmed) {
+  has_unconfirmed_change_ = is_unconfirmed;
+  if (!is_unconfirmed) report_foreign_change();
   ++epoch_;  // what is being read may be half old
   suspicious_ = true;
   const TimePoint now = Clock::now();

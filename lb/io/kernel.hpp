@@ -86,8 +86,9 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   /// Returns the driver's failed connections, after it has counted them for least_connections.
   std::vector<Unanswered> take_unanswered();
 
-  /// Somebody else changed what is ours.
-  void foreign_change();
+  /// Schedules a comparison after another process has changed muster's state. An unconfirmed change
+  /// is reported only if that comparison finds a difference.
+  void foreign_change(bool is_unconfirmed);
   /// Routes, and what else goes by addresses, are looked at again in a moment.
   void addresses_changed();
   /// Reads at once, or after a while if it is not the first time.
@@ -157,6 +158,7 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
                          bool exclusive);
   void finish_read(ReadResult result, std::uint64_t epoch, bool exclusive);
   void compared();
+  void report_foreign_change();
   void start_sample();
   void finish_sample(const Result<ConnectionSamples>& samples, std::chrono::nanoseconds cpu_time);
   Duration comparison_interval() const;
@@ -191,6 +193,7 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   int foreign_burst_ = 0;    // foreign changes, none long after the one before
   Duration foreign_pause_{0};
   TimePoint last_foreign_{};  // when the latest foreign change was, or will be, answered
+  bool has_unconfirmed_change_ = false;
   bool flushing_ = false;
   bool flushing_tcp_ = false;
   bool tcp_flush_wanted_ = false;

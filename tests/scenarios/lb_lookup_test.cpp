@@ -5,6 +5,7 @@
 #include <set>
 #include <string>
 #include <sys/socket.h>
+#include <thread>
 #include <vector>
 
 #include <doctest/doctest.h>
@@ -314,6 +315,52 @@ TEST_CASE("only a change to muster's table, or a lost notification, requires ano
   shrink_notification_buffers();
   CHECK_FALSE(is_untouched_after(
       "nft add element ip other s \"{ $(seq -s, 1000) }\"; nft flush map ip muster slots_tcp"));
+}
+
+TEST_CASE("a lost notification counts as a foreign change only if muster's table differs") {
+  MUSTER_NEEDS_NETNS();
+  MUSTER_EXCEPT_IPTABLES("requires nf_tables");
+  Topology net;
+  Node node{net.node};
+  node.add(task("web", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
+  shrink_notification_buffers();
+  const auto changes_after = [&](const std::string& command) {
+    // The control thread runs the commands, so it cannot read their notifications in time.
+    const TimePoint changed_at = node.call([&](Balancer&) {
+      net.node.shell(
+          "nft \"table ip other { set s { type inet_service; elements = { $(seq -s, 1000) }; }; "
+          "}\"; nft delete table ip other; " +
+          command);
+      return TimePoint{Clock::now()};
+    });
+    CHECK(eventually([&] { return node.status().last_reconcile > changed_at; }, kHangLimit));
+    return node.metric("muster_lb_foreign_changes_total");
+  };
+  const std::string table = on_ipvs() ? "ip muster_ipvs" : "ip muster";
+  CHECK(changes_after("true") == 0);
+  CHECK(changes_after("nft delete element " + table + " vips_tcp '{ 11.0.0.1 . 80 }'") == 1);
+  CHECK(changes_after("nft flush chain " + table + (on_ipvs() ? " unserved" : " services")) == 2);
+}
+
+TEST_CASE("transactions on other tables during a large commit are no foreign change") {
+  MUSTER_NEEDS_NETNS();
+  MUSTER_EXCEPT_IPTABLES("requires nf_tables");
+  Topology net;
+  Node node{net.node};
+  std::vector<VipLabel> vips;
+  for (std::uint64_t port = 1; port <= 300; ++port) vips.push_back(literal("11.0.0.1", port));
+  const Task large = task("web", vips, {"10.2.0.1:8080"});
+  const std::jthread other_program{[&net](const std::stop_token& stop) {
+    while (!stop.stop_requested())
+      net.node.shell("nft add table ip other; nft delete table ip other");
+  }};
+  const auto causes_comparison = [&, before = node.metric("muster_lb_reconciles_total")] {
+    node.add(large);
+    node.remove(large);
+    return node.metric("muster_lb_reconciles_total") > before;
+  };
+  CHECK(eventually(causes_comparison, kHangLimit));
+  CHECK(node.metric("muster_lb_foreign_changes_total") == 0);
 }
 
 }  // namespace

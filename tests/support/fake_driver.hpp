@@ -64,6 +64,7 @@ class FakeKernel {
     }
     ::eventfd_write(news_, 1);
   }
+  bool loses_notifications = false;
   int news() const { return news_; }
 
  private:
@@ -153,7 +154,8 @@ class FakeDriver final : public lb::Driver {
   int monitor_fd() const noexcept override { return kernel_.news(); }
   lb::ForeignChanges drain_monitor() override {
     eventfd_t count = 0;
-    return {.own_state = ::eventfd_read(kernel_.news(), &count) == 0};
+    return {.own_state = ::eventfd_read(kernel_.news(), &count) == 0,
+            .is_unconfirmed = kernel_.loses_notifications};
   }
 
   Result<std::size_t> present() override {

@@ -76,7 +76,7 @@ class IptablesGuard final : public Guard {
   std::string_view name() const noexcept override { return "iptables"; }
   Result<Opened> open(const Layout& layout, bool check_only) override;
   void watch(Monitor& monitor) override {
-    rules_->watch([&monitor] { monitor.suspect(); });
+    rules_->watch([&monitor] { monitor.report_change(); });
   }
   void stop_repairs() override { rules_->stop(); }
   bool vips_set_admits() const noexcept override { return true; }

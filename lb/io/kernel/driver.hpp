@@ -209,6 +209,8 @@ struct ForeignChanges {
   bool own_state = false;  // muster's tables or routes; also set if notifications were lost
   bool firewall = false;   // other tables; also set if notifications were lost
   bool addresses = false;  // this node's addresses or uplinks, so the routes may be outdated
+  /// `own_state` is set only because notifications were lost, so nothing may have changed.
+  bool is_unconfirmed = false;
 };
 
 /// New connections that one slot has counted.

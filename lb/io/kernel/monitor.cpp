@@ -24,6 +24,8 @@ constexpr std::uint32_t kPidOffset = offsetof(nlmsghdr, nlmsg_pid);
 constexpr std::uint32_t kTypeOffset = offsetof(nlmsghdr, nlmsg_type);
 constexpr std::uint32_t kScopeOffset = sizeof(nlmsghdr) + offsetof(ifaddrmsg, ifa_scope);
 constexpr std::uint32_t kAll = 0xFFFFFFFF;
+/// The eventfd counts suspicions in its lower half, and reported changes in its upper half.
+constexpr eventfd_t kReportedChange = eventfd_t{1} << 32;
 
 template <std::size_t N>
 Result<void> attach(int fd, std::array<sock_filter, N> program) {
@@ -118,10 +120,13 @@ void Monitor::drain_routes(ForeignChanges& changes) {
 
 ForeignChanges Monitor::drain() {
   const auto tables = tables_.drain();
-  eventfd_t suspicions = 0;
-  const bool lost = ::eventfd_read(suspicion_.get(), &suspicions) == 0 || tables.lost;
-  ForeignChanges changes{.own_state = tables.foreign || lost, .firewall = tables.firewall || lost};
+  eventfd_t events = 0;
+  const bool lost = ::eventfd_read(suspicion_.get(), &events) == 0 || tables.lost;
+  ForeignChanges changes{.own_state = tables.foreign || events >= kReportedChange,
+                         .firewall = tables.firewall || lost};
   drain_routes(changes);
+  changes.is_unconfirmed = lost && !changes.own_state;
+  changes.own_state |= lost;
   return changes;
 }
 
@@ -135,6 +140,10 @@ void Monitor::resume() {
 
 void Monitor::suspect() {
   ::eventfd_write(suspicion_.get(), 1);
+}
+
+void Monitor::report_change() {
+  ::eventfd_write(suspicion_.get(), kReportedChange);
 }
 
 }  // namespace muster::lb

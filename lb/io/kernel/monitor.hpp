@@ -58,6 +58,8 @@ class Monitor {
   void resume();
   /// Somebody else may have changed something meanwhile: makes drain() say so.
   void suspect();
+  /// Makes drain() report a change that the caller has found. Any thread may call it.
+  void report_change();
 
  private:
   static constexpr std::size_t kMaxDatagrams = 256;

@@ -499,7 +499,7 @@ Result<void> NftDriver::commit_commands(netlink::Writer& out, std::span<const Co
   const bool echo = nft::should_echo_removals(*nft_, commands);
   nft::write_commands(out, *nft_, config_.table, commands, echo);
   const std::scoped_lock lock{removed_mutex_};
-  // An unnoticed commit reports any concurrent transaction as a foreign change. Weights change too
+  // During an unnoticed commit, any concurrent transaction causes a comparison. Weights change too
   // often for that.
   const auto adds_vip = [](const Command& one) { return std::holds_alternative<PutSelector>(one); };
   if (commands.size() >= nft::kNoticedCommands &&

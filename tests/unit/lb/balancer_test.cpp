@@ -243,6 +243,22 @@ TEST_CASE("a foreign flush is mended at once") {
   CHECK(fixture.metric("muster_lb_foreign_changes_total") == 1);
 }
 
+TEST_CASE("lost notifications count as a foreign change only if the comparison finds one") {
+  FakeKernel kernel;
+  kernel.loses_notifications = true;
+  Fixture fixture{kernel};
+  fixture.run();
+  fixture.balancer.apply(delta_of({added(web(1)), added(web(2))}));
+  const double compared = fixture.metric("muster_lb_reconciles_total");
+  ::eventfd_write(kernel.news(), 1);
+  CHECK(fixture.until([&] { return fixture.metric("muster_lb_reconciles_total") > compared; }));
+  CHECK(fixture.metric("muster_lb_foreign_changes_total") == 0);
+
+  kernel.flush_all();
+  CHECK(fixture.until([&] { return kernel.vips() == 2; }));
+  CHECK(fixture.metric("muster_lb_foreign_changes_total") == 1);
+}
+
 TEST_CASE("a few foreign flushes in a row are each mended at once, and a stream of them is not") {
   FakeKernel kernel;
   Fixture fixture{kernel};
