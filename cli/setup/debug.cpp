@@ -10,6 +10,7 @@
 
 #include "base/io/process.hpp"
 #include "base/io/unique_fd.hpp"
+#include "base/shown_text.hpp"
 #include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/http_client.hpp"
@@ -63,6 +64,18 @@ std::string response_text(const Target& target, const std::string& path) {
   const auto reply = http_get(target.daemon, path, kReportTimeout);
   if (!reply) return "request failed: " + reply.error().message() + '\n';
   return reply->status == 200 ? reply->body : std::to_string(reply->status) + ": " + reply->body;
+}
+
+/// Applies printable() to everything except line breaks and tabs.
+std::string printable_lines(std::string_view text) {
+  std::string out;
+  for (;;) {
+    const std::size_t end = text.find_first_of("\n\t");
+    out += printable(text.substr(0, end));
+    if (end == std::string_view::npos) return out;
+    out += text[end];
+    text.remove_prefix(end + 1);
+  }
 }
 
 std::string format_current_time(const char* format) {
@@ -119,7 +132,7 @@ int debug(const Target& target, const DebugOptions& options) {
       text.resize(kMaxPartBytes);
       text += "\n[truncated]\n";
     }
-    report += "\n==== " + title + " ====\n" + redact(text, secrets);
+    report += "\n==== " + title + " ====\n" + printable_lines(redact(text, secrets));
     if (!report.ends_with('\n')) report += '\n';
   };
   add("effective configuration", options.configuration);
