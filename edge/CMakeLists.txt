@@ -10,6 +10,7 @@ muster_library(edge::core
     core/canary_access.hpp core/culprit_search.hpp core/file_selection.hpp core/listeners.hpp
     core/cookies.hpp core/domains.hpp core/empty_apps.hpp core/recovery.hpp core/reload_schedule.hpp core/rule_files.hpp
     core/port_matching.hpp core/task_versions.hpp core/ejections.hpp core/route_moves.hpp core/traffic_counters.hpp
+    core/haproxy_status.hpp core/node_probes.hpp core/operator_files.hpp core/port_checker.hpp core/scheduler.hpp
   SOURCES
     core/additions.cpp core/runtime_responses.cpp core/apps.cpp core/backends.cpp core/runtime_commands.cpp core/compare.cpp core/config_text.cpp core/host_table.cpp
     core/label_names.cpp core/layout.cpp core/lookup.cpp core/dns_names.cpp core/marathon_lb_config.cpp core/dedicated_values.cpp core/port_rules.cpp
@@ -19,13 +20,14 @@ muster_library(edge::core
     core/canary_access.cpp core/culprit_search.cpp core/file_selection.cpp core/listeners.cpp
     core/cookies.cpp core/domains.cpp core/empty_apps.cpp core/recovery.cpp core/reload_schedule.cpp core/rule_files.cpp
     core/port_matching.cpp core/task_versions.cpp core/ejections.cpp core/route_moves.cpp core/traffic_counters.cpp
+    core/operator_files.cpp core/port_checker.cpp core/scheduler.cpp
   DEPENDS muster::base)
 
 muster_library(edge::io
   HEADERS io/certificate_watch.hpp io/controller.hpp io/stats_collector.hpp io/edge.hpp io/config_directory.hpp io/haproxy_user.hpp io/port_probe.hpp io/start_watch.hpp io/validate_config.hpp
-    io/addition_files.hpp io/port_checker.hpp
+    io/addition_files.hpp
   SOURCES io/certificate_watch.cpp io/stats_collector.cpp io/controller.cpp io/edge.cpp
-    io/addition_files.cpp io/port_checker.cpp
+    io/addition_files.cpp
     io/config_directory.cpp io/haproxy_user.cpp io/port_probe.cpp io/start_watch.cpp io/validate_config.cpp
   DEPENDS muster::edge::core muster::edge::certs muster::base::io muster::metrics::instruments)
 

@@ -127,6 +127,30 @@ FileSelection select_files(const FileVersions& versions, const FileChecks& check
   return FileSelector{versions, checks}.run();
 }
 
+FileSelection select_versions(FileVersions versions, const CulpritSearch& search,
+                              const FileChecks& checks) {
+  if (versions.current.empty() && versions.active.empty()) return {{}, versions.unreadable, true};
+  // A withheld file is rolled back like an edit, so it stays if another file depends on it.
+  AdditionFiles withheld;
+  for (const auto& [name, text] : versions.current) {
+    if (search.is_withheld({ConfigItem::Kind::file, name, digest(text)})) {
+      withheld.emplace(name, text);
+    }
+  }
+  for (const auto& [name, text] : withheld) {
+    versions.current.erase(name);
+    const auto loaded = versions.loaded.find(name);
+    if (loaded != versions.loaded.end() && loaded->second != text) versions.current.insert(*loaded);
+  }
+  const auto screen = [&](const std::string& name, const std::string& text) {
+    const bool is_culprit = search.is_culprit({ConfigItem::Kind::file, name, digest(text)});
+    return is_culprit ? std::string{kCulpritReason} : checks.screen(name, text);
+  };
+  FileSelection selection = select_files(versions, {screen, checks.validate});
+  for (const auto& [name, text] : withheld) selection.rejected[name] = kWithheldReason;
+  return selection;
+}
+
 void enforce_access_rules(const FileVersions& versions, FileSelection& selection) {
   for (const std::string name : kRuleFiles) {
     const auto rejected = selection.rejected.find(name);

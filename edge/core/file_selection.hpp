@@ -10,6 +10,7 @@
 #include <string>
 
 #include "edge/core/additions.hpp"
+#include "edge/core/culprit_search.hpp"
 #include "edge/core/validation.hpp"
 
 namespace muster::edge {
@@ -55,6 +56,10 @@ struct FileSelection {
 
 /// Without validation, the active files stay as they are and new files are accepted provisionally.
 FileSelection select_files(const FileVersions& versions, const FileChecks& checks);
+
+/// Like select_files(), but also rejects the versions that `search` withholds or blames.
+FileSelection select_versions(FileVersions versions, const CulpritSearch& search,
+                              const FileChecks& checks);
 
 /// Handles the access rules that `selection` has lost. If the running HAProxy has them, all files
 /// stay as they are. If it serves without them, their ports close at its next start. Otherwise

@@ -35,11 +35,7 @@ std::string unavailable_listener(const std::string& text, const SelectionContext
   return {};
 }
 
-std::string screen_file(const std::string& name, const std::string& text,
-                        const SelectionContext& context) {
-  if (context.search.is_culprit({ConfigItem::Kind::file, name, digest(text)})) {
-    return std::string{kCulpritReason};
-  }
+std::string screen_file(const std::string& text, const SelectionContext& context) {
   std::string reason = find_permission_error(text, context.options.permissions);
   if (reason.empty()) reason = find_file_conflict(text, context.options.settings);
   return reason.empty() ? unavailable_listener(text, context) : reason;
@@ -131,29 +127,6 @@ std::vector<LineProblem> find_line_problems(const AdditionFiles& files,
   return problems;
 }
 
-FileSelection select_versions(FileVersions versions, const SelectionContext& context) {
-  if (versions.current.empty() && versions.active.empty()) return {{}, versions.unreadable, true};
-  // A withheld file is rolled back like an edit, so it stays if another file depends on it.
-  AdditionFiles withheld;
-  for (const auto& [name, text] : versions.current) {
-    if (context.search.is_withheld({ConfigItem::Kind::file, name, digest(text)})) {
-      withheld.emplace(name, text);
-    }
-  }
-  for (const auto& [name, text] : withheld) {
-    versions.current.erase(name);
-    const auto loaded = versions.loaded.find(name);
-    if (loaded != versions.loaded.end() && loaded->second != text) versions.current.insert(*loaded);
-  }
-  const auto screen = [&](const std::string& name, const std::string& text) {
-    return screen_file(name, text, context);
-  };
-  const auto validate = [&](const AdditionFiles& files) { return validate_files(files, context); };
-  FileSelection selection = select_files(versions, {screen, validate});
-  for (const auto& [name, text] : withheld) selection.rejected[name] = kWithheldReason;
-  return selection;
-}
-
 }  // namespace
 
 void read_additions(const EdgeOptions& options, FileVersions& versions) {
@@ -177,18 +150,12 @@ void read_additions(const EdgeOptions& options, FileVersions& versions) {
   }
 }
 
-std::string references_comment(const AdditionFiles& files, const References& references) {
-  std::string contents;
-  for (const auto& [name, text] : files) {
-    for (const std::string& path : referenced_files(text)) {
-      if (references.contains(path)) contents += references.at(path).content + '\n';
-    }
-  }
-  return contents.empty() ? contents : "  # Referenced files: " + digest(contents) + '\n';
-}
-
 FileSelection select_additions(const FileVersions& versions, const SelectionContext& context) {
-  FileSelection selection = select_versions(versions, context);
+  const auto screen = [&](const std::string&, const std::string& text) {
+    return screen_file(text, context);
+  };
+  const auto validate = [&](const AdditionFiles& files) { return validate_files(files, context); };
+  FileSelection selection = select_versions(versions, context.search, {screen, validate});
   enforce_access_rules(versions, selection);
   selection.line_problems = find_line_problems(selection.active, context);
   return selection;

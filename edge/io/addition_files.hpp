@@ -11,7 +11,7 @@
 
 namespace muster::edge {
 
-/// A copy of the controller's state, for selecting the files on the disk thread.
+/// A copy of the scheduler's state, for selecting the files on the disk thread.
 struct SelectionContext {
   EdgeOptions options;
   CulpritSearch search;
@@ -21,10 +21,6 @@ struct SelectionContext {
 /// Updates `current`, `unreadable`, `references` and `haproxy_running`. A read error is not a
 /// deletion.
 void read_additions(const EdgeOptions& options, FileVersions& versions);
-
-/// Returns a comment that changes with the content of the files that `files` refer to. In the
-/// configuration, it causes the reload that such a change needs.
-std::string references_comment(const AdditionFiles& files, const References& references);
 
 /// Selects the file versions that HAProxy can load.
 FileSelection select_additions(const FileVersions& versions, const SelectionContext& context);

@@ -18,7 +18,7 @@ Edge::Edge(asio::any_io_executor control, asio::thread_pool& disk, EdgeOptions o
 Edge::~Edge() = default;
 
 const Edge::Status& Edge::status() const noexcept {
-  return controller_->status_;
+  return controller_->scheduler_.status();
 }
 
 const Apps& Edge::apps() const noexcept {
@@ -51,7 +51,8 @@ void Edge::apply(const ClusterDelta& delta) {
 }
 
 void Edge::set_knowledge(ClusterKnowledge knowledge) {
-  if (std::exchange(controller_->knowledge_, knowledge) == knowledge) return;
+  if (controller_->scheduler_.knowledge() == knowledge) return;
+  controller_->scheduler_.set_knowledge(knowledge);
   spdlog::debug("edge: cluster state is {}", knowledge == ClusterKnowledge::all ? "complete"
                                              : knowledge == ClusterKnowledge::nothing
                                                  ? "unknown"
@@ -76,7 +77,8 @@ void Edge::set_certificate_files(std::set<std::string> files) {
 // After a repair, the ports stay closed until HAProxy has loaded the rules.
 std::set<std::string> Edge::closed_rule_files() const {
   std::set<std::string> names;
-  for (const auto* files : {&controller_->additions_.active, &controller_->additions_.loaded}) {
+  const FileVersions& versions = controller_->scheduler_.operator_files().versions();
+  for (const auto* files : {&versions.active, &versions.loaded}) {
     for (const auto& [name, text] : *files) {
       if (text == kClosedRules) names.insert(name);
     }

@@ -16,6 +16,7 @@
 #include "base/time.hpp"
 #include "edge/core/additions.hpp"
 #include "edge/core/apps.hpp"
+#include "edge/core/haproxy_status.hpp"
 #include "edge/core/permissions.hpp"
 #include "edge/core/proxy.hpp"
 #include "edge/io/stats_collector.hpp"
@@ -39,13 +40,6 @@ struct EdgeOptions {
   Duration rejected_retry_interval{60'000};
 };
 
-/// How complete the cluster state is. HAProxy keeps its previous state for the unknown parts.
-enum class ClusterKnowledge : std::uint8_t {
-  nothing,           // change nothing
-  without_marathon,  // remove no service port
-  all,
-};
-
 /// Controls one HAProxy, which runs independently of the daemon. It updates the running process
 /// through the runtime API, and maintains the files for the next one. Use it on the control thread
 /// only; socket I/O and long computations run on a dedicated thread, and file I/O on `disk`.
@@ -67,21 +61,7 @@ class Edge {
   /// Runs until canceled, and leaves HAProxy running.
   boost::asio::awaitable<void> run();
 
-  struct Status {
-    bool responsive = false;  // HAProxy responds on its stats socket
-    std::string version;
-    std::string config_digest;  // digest of the running process's main file
-    std::uint64_t pid = 0;
-    bool is_at_connection_limit = false;  // the global `maxconn`
-    std::string error;           // why HAProxy is unreachable, or why the last reload failed
-    std::string disk_error;      // why the files are out of date
-    std::string pending_reload;  // the reason for a pending reload, or empty
-    TimePoint last_reload{};
-    std::map<Bind, std::string> unavailable_binds;      // with the reason
-    std::map<std::string, std::string> rejected_files;  // in edge.d, with the reason
-    std::vector<LineProblem> line_problems;             // in the other files
-    std::string reload_blocker;                         // see FileSelection
-  };
+  using Status = HaproxyStatus;
   const Status& status() const noexcept;
   /// Returns the HTTP and HTTPS ports that HAProxy cannot open.
   std::vector<Port> unavailable_http_ports() const;

@@ -4,14 +4,9 @@
 #include <string>
 
 #include "base/endpoint.hpp"
+#include "edge/core/node_probes.hpp"
 
 namespace muster::edge {
-
-/// Why HAProxy could not listen on an address.
-struct BindFailure {
-  bool in_use = false;  // otherwise, the address itself is unusable
-  std::string reason;
-};
 
 /// Binds a socket as HAProxy would, without listening. Without `port`, tests only the address.
 /// A permission error is not a failure, because HAProxy may have other privileges.

@@ -6,7 +6,9 @@
 #include <string>
 
 #include "edge/core/culprit_search.hpp"
-#include "edge/io/edge.hpp"
+#include "edge/core/haproxy_status.hpp"
+#include "edge/core/node_probes.hpp"
+#include "edge/core/proxy.hpp"
 
 namespace muster::edge {
 
@@ -19,14 +21,15 @@ class PortChecker {
     const Apps& apps;
     const Proxy& proxy;
     const CulpritSearch& search;
-    const Edge::Status& status;
+    const HaproxyStatus& status;
+    const NodeProbes& probes;
   };
 
   explicit PortChecker(Context context) : context_{context} {}
 
   /// Returns the unavailable listeners with their reasons, or nothing if no check is due or its
   /// result is inconclusive. `force` skips the wait between checks.
-  std::optional<std::map<Bind, std::string>> check(bool force);
+  std::optional<std::map<Bind, std::string>> check(bool force, TimePoint now);
 
   /// Takes the ports of the files that existed when the daemon started.
   void adopt(const std::set<Port>& ports);

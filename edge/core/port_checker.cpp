@@ -1,9 +1,6 @@
-#include "edge/io/port_checker.hpp"
+#include "edge/core/port_checker.hpp"
 
 #include <utility>
-
-#include "edge/io/haproxy_client.hpp"
-#include "edge/io/port_probe.hpp"
 
 namespace muster::edge {
 namespace {
@@ -29,14 +26,15 @@ std::string PortChecker::unavailable_reason(const Bind& bind, bool haproxy_down,
   const bool configured =
       configured_ports_.contains(bind.port) || loaded_ports_.contains(bind.port);
   if (configured && !haproxy_down) {
-    const auto failure = bind.address ? probe_bind(*bind.address, std::nullopt) : std::nullopt;
+    const auto failure =
+        bind.address ? context_.probes.bind(*bind.address, std::nullopt) : std::nullopt;
     if (failure) return failure->reason;
     // With a listener on another address, a port can be configured and still be in use here.
     if (!was_unavailable || loaded_ports_.contains(bind.port)) return {};
   }
   for (const IpAddress& address :
        bind.address ? std::vector{*bind.address} : context_.settings.addresses) {
-    const auto failure = probe_bind(address, bind.port);
+    const auto failure = context_.probes.bind(address, bind.port);
     if (!failure) continue;
     if (!failure->in_use) return failure->reason;
     busy.insert(bind);
@@ -46,9 +44,9 @@ std::string PortChecker::unavailable_reason(const Bind& bind, bool haproxy_down,
   return {};
 }
 
-std::optional<std::map<Bind, std::string>> PortChecker::check(bool force) {
-  if (!force && Clock::now() < next_check_) return std::nullopt;
-  next_check_ = Clock::now() + kPortCheckInterval;
+std::optional<std::map<Bind, std::string>> PortChecker::check(bool force, TimePoint now) {
+  if (!force && now < next_check_) return std::nullopt;
+  next_check_ = now + kPortCheckInterval;
   const bool haproxy_down = is_haproxy_down();
   if (haproxy_down) loaded_ports_ = configured_ports_;
   // If the files were deleted while the daemon was down, HAProxy still has its ports.
@@ -61,7 +59,7 @@ std::optional<std::map<Bind, std::string>> PortChecker::check(bool force) {
     if (!reason.empty()) unavailable.emplace(bind, std::move(reason));
   }
   // If HAProxy came up during the check, the ports in use are its own.
-  if (haproxy_down && !has_no_listener(context_.settings.stats_socket)) return std::nullopt;
+  if (haproxy_down && context_.probes.has_stats_socket()) return std::nullopt;
   busy_binds_ = std::move(busy);
   return unavailable;
 }
@@ -83,7 +81,7 @@ std::set<Port> PortChecker::haproxy_ports() const {
 }
 
 bool PortChecker::is_haproxy_down() const {
-  return !context_.status.responsive && has_no_listener(context_.settings.stats_socket);
+  return !context_.status.responsive && !context_.probes.has_stats_socket();
 }
 
 }  // namespace muster::edge
