@@ -40,9 +40,11 @@ bool CulpritSearch::release_next() {
   return true;
 }
 
-void CulpritSearch::clear_app_culprits() {
-  std::erase_if(culprits_,
-                [](const ConfigItem& item) { return item.kind != ConfigItem::Kind::file; });
+void CulpritSearch::retry_app_culprits() {
+  ConfigItems apps = culprits_;
+  std::erase_if(apps, [](const ConfigItem& item) { return item.kind == ConfigItem::Kind::file; });
+  for (const ConfigItem& item : apps) culprits_.erase(item);
+  withhold(apps);
 }
 
 bool CulpritSearch::is_withheld(const ConfigItem& item) const {

@@ -43,8 +43,9 @@ class CulpritSearch {
   void withhold(const ConfigItems& items);
   /// Releases the next batch for a trial reload. Returns false if nothing is withheld.
   bool release_next();
-  /// Clears the culprits that are not files, because a file may have been the actual cause.
-  void clear_app_culprits();
+  /// Gives the culprits that are not files another trial, because a file may have been the actual
+  /// cause. They form the last batch, so that their failure is not blamed on a changed file.
+  void retry_app_culprits();
 
   bool is_withheld(const ConfigItem& item) const;
   bool is_culprit(const ConfigItem& item) const { return culprits_.contains(item); }

@@ -31,7 +31,8 @@ void Recovery::record_exclusion() noexcept {
 }
 
 void Recovery::record_changed_files() {
-  search_.clear_app_culprits();
+  search_.retry_app_culprits();
+  batch_loaded_ = false;
   record_exclusion();
 }
 
