@@ -423,7 +423,11 @@ void Scheduler::plan_reload(TimePoint now) {
   if (status_.pending_reload.empty() && proxy_.short_of_spares() && probes_.is_quiet_hour()) {
     status_.pending_reload = "spares";
   }
-  if (status_.pending_reload.empty()) return reloads_.withdraw();
+  if (status_.pending_reload.empty()) {
+    // A failed reload has succeeded late, or is no longer needed.
+    if (status_.responsive && !recovery_.has_failure()) status_.error.clear();
+    return reloads_.withdraw();
+  }
   if (reloads_.want(now) && !proxy_.backends_waiting_for_slots().empty()) {
     then(Step::find_idle_slots);
   }
