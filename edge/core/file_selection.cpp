@@ -143,8 +143,11 @@ FileSelection select_versions(FileVersions versions, const CulpritSearch& search
     if (loaded != versions.loaded.end() && loaded->second != text) versions.current.insert(*loaded);
   }
   const auto screen = [&](const std::string& name, const std::string& text) {
-    const bool is_culprit = search.is_culprit({ConfigItem::Kind::file, name, digest(text)});
-    return is_culprit ? std::string{kCulpritReason} : checks.screen(name, text);
+    const ConfigItem item{ConfigItem::Kind::file, name, digest(text)};
+    if (search.is_culprit(item)) return std::string{kCulpritReason};
+    // A withheld version must not return as the fallback for a later, invalid edit.
+    if (search.is_withheld(item) && !withheld.contains(name)) return std::string{kWithheldReason};
+    return checks.screen(name, text);
   };
   FileSelection selection = select_files(versions, {screen, checks.validate});
   for (const auto& [name, text] : withheld) selection.rejected[name] = kWithheldReason;
