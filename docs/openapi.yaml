@@ -76,7 +76,7 @@ paths:
       parameters:
         - name: max_check_age_ms
           in: query
-          description: Repeats older checks of the configuration, resolver, upstreams and Marathon. `waiting_for` lists them until they end.
+          description: Repeats the self-test and the checks of the configuration, resolver, upstreams and Marathon if they are older, or precede the last reload. `waiting_for` lists them until they end.
           schema: {type: integer, minimum: 0}
       responses:
         "200":

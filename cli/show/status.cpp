@@ -182,10 +182,15 @@ std::string show_status(const api::Status& status) {
 /// Returns the request for a status whose checks have all run after `start`.
 std::string gate_path(TimePoint start) {
   // Without a margin, a slower request would outdate the checks that the first one has started.
+  // The daemon never extends it to the time before its last reload.
   constexpr Duration kMargin{100};
   const auto elapsed = std::chrono::floor<Duration>(Clock::now() - start);
   const Duration age = elapsed < kMargin ? elapsed : elapsed + kMargin;
   return "/v1/status?max_check_age_ms=" + std::to_string(age.count());
+}
+
+bool is_unfinished_check(const std::string& cause) {
+  return cause.ends_with(" check has not finished yet");
 }
 
 }  // namespace
@@ -213,10 +218,11 @@ int status(const Target& target, bool readiness_only) {
 
 int wait_for_node(const Target& target, unsigned seconds) {
   constexpr Duration kRetryInterval{250};
+  constexpr Duration kCheckTimeout{10'000};  // twice the timeout of an upstream's probe
   const TimePoint start = Clock::now();
   const TimePoint deadline = start + std::chrono::seconds{seconds};
   for (;; std::this_thread::sleep_for(kRetryInterval)) {
-    const auto response = ask_daemon(target, seconds == 0 ? "/v1/status" : gate_path(start));
+    const auto response = ask_daemon(target, gate_path(start));
     const bool is_last = Clock::now() >= deadline;
     if (!response && is_last) return complain(response.error().line);
     if (!response) continue;
@@ -225,6 +231,9 @@ int wait_for_node(const Target& target, unsigned seconds) {
         api::Strings{"the daemon still runs version " + node.version +
                      "; restart it, but only if `muster check-config` succeeds"});
     if (!causes.empty() && !is_last) continue;
+    // `--wait 0` does not wait for a fault to end, but it needs current results too.
+    const bool awaits_checks = !causes.empty() && std::ranges::all_of(causes, is_unfinished_check);
+    if (seconds == 0 && awaits_checks && Clock::now() < start + kCheckTimeout) continue;
     target.json ? print_json(*response) : print(show_status(node));
     if (causes.empty()) return kGood;
     return complain("timed out after " + std::to_string(seconds) + " s: " + join(causes, "; "),

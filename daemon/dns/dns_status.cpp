@@ -6,22 +6,24 @@
 namespace muster::daemon {
 namespace {
 
-void check_upstreams(const dns::Server::Status& server, const std::string& probe_error,
-                     HealthReport& report) {
+void check_upstreams(const DnsHealth& health, HealthReport& report) {
+  const dns::Server::Status& server = health.server;
   if (server.upstreams_missing) {
     report.fail("upstreams",
                 "External names do not resolve because there is no DNS upstream other than "
                 "muster itself; add a name server to the host, or set dns.upstreams ([] "
                 "disables forwarding)");
   } else if (server.upstreams > 0 && server.upstreams_failing >= server.upstreams) {
-    return report.fail(
+    // No setting of muster selects the host's servers, so a rollout cannot have broken them.
+    report.fail(
         "upstreams",
         "External names do not resolve because all DNS upstreams are failing: " + server.last_error,
-        Gate::closed);
+        health.uses_system_upstreams ? Gate::open : Gate::closed);
+    if (!health.uses_system_upstreams) return;  // otherwise, the probe concerns dns.zones
   } else if (!server.last_error.empty()) {
     report.warn("upstreams", "Some DNS upstreams are failing: " + server.last_error);
   }
-  if (!probe_error.empty()) report.warn("upstreams", probe_error, Gate::closed);
+  if (!health.probe_error.empty()) report.warn("upstreams", health.probe_error, Gate::closed);
 }
 
 }  // namespace
@@ -36,7 +38,7 @@ void check_dns(const DnsHealth& dns, HealthReport& report) {
   if (!dns.server.ready && dns.has_state) {
     report.fail("dns", "Cluster names do not resolve: the DNS server is not ready", Gate::closed);
   }
-  check_upstreams(dns.server, dns.probe_error, report);
+  check_upstreams(dns, report);
 }
 
 api::DnsStatus dns_status(const dns::Server* server, const std::string& resolver_error) {

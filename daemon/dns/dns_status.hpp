@@ -25,6 +25,7 @@ struct DnsHealth {
   bool has_state = true;
   ResolverHealth resolver = {};
   std::string probe_error = {};  // the result of probe_upstreams()
+  bool uses_system_upstreams = false;
 };
 void check_dns(const DnsHealth& dns, HealthReport& report);
 

@@ -1,5 +1,6 @@
 #include "daemon/http/http_api.hpp"
 
+#include <algorithm>
 #include <spdlog/spdlog.h>
 #include <utility>
 
@@ -104,7 +105,8 @@ Reply HttpApi::serve_status(const Request& request) {
   if (request.has("max_check_age_ms")) {
     const auto age = request.number<std::uint32_t>("max_check_age_ms");
     if (!age) return text_reply(400, "max_check_age_ms: expected a number");
-    outdated_checks = runtime_.checks.refresh(Clock::now() - Duration{*age});
+    outdated_checks =
+        runtime_.checks.refresh(std::max<TimePoint>(Clock::now() - Duration{*age}, reloaded_at_));
     health_.evaluate();
   }
   api::Status status = current_status();

@@ -24,6 +24,7 @@ class HttpApi final : public Module {
   void log_startup() const;
   void add_routes(Router& router) override;
   void start(TaskGroup& tasks) override;
+  void reload() override { reloaded_at_ = Clock::now(); }
 
  private:
   struct Listener {
@@ -45,6 +46,7 @@ class HttpApi final : public Module {
   HealthModule& health_;
   const Router& router_;
   std::string start_id_;
+  TimePoint reloaded_at_ = TimePoint::min();  // earlier checks have tested other settings
   std::vector<Listener> listeners_;
 };
 

@@ -42,23 +42,26 @@ bool Results::has_unconfirmed_failure() const {
   });
 }
 
-void Results::check_health(HealthReport& report) const {
+void Results::check_health(HealthReport& report, bool forward_accept) const {
   std::vector<std::string> failures;
   bool host_vip_fails = false;
+  Gate gate = Gate::open;
   for (const auto& [path, entry] : entries_) {
+    const bool closes_gate = path != Path::container_vip || !forward_accept;
     if (entry.check.outcome != Outcome::failed) {
       // Other paths can stay untested on a healthy node, for example without traffic.
       const bool is_missing = path == Path::host_vip && entry.check.outcome != Outcome::passed;
-      if (entry.failures == 0 && !is_missing) continue;
+      if (!closes_gate || (entry.failures == 0 && !is_missing)) continue;
       report.pending.push_back("the self-test of " + std::string{to_string(path)} +
                                " has not passed" + reason_suffix(entry.check.detail));
       continue;
     }
+    if (closes_gate) gate = Gate::closed;
     host_vip_fails = host_vip_fails || path == Path::host_vip;
     // The path to a backend starts at a VIP, so its failure would only repeat that cause.
     if (path != Path::backends || !host_vip_fails) failures.push_back(entry.check.detail);
   }
-  if (!failures.empty()) report.fail("self_test", join(failures, ". "), Gate::closed);
+  if (!failures.empty()) report.fail("self_test", join(failures, ". "), gate);
 }
 
 }  // namespace muster::daemon::self_test

@@ -53,7 +53,9 @@ class Results {
   unsigned failures(Path path) const;
   /// Returns true if a failure still needs confirmation, so that the next round should start soon.
   bool has_unconfirmed_failure() const;
-  void check_health(HealthReport& report) const;
+  /// With `lb.forward_accept`, no setting of muster can unblock containers, and the block may be
+  /// deliberate. It then leaves the gate open.
+  void check_health(HealthReport& report, bool forward_accept = false) const;
 
  private:
   std::map<Path, Entry> entries_;

@@ -39,7 +39,7 @@ SelfTestModule::SelfTestModule(Runtime& runtime, LbModule& lb, const DnsModule& 
     : runtime_{runtime}, lb_{lb}, dns_{dns}, edge_{edge} {}
 
 void SelfTestModule::start(TaskGroup& tasks) {
-  tasks.spawn(runtime_.checks.repeat({"self_test", kSelfTestInterval},
+  tasks.spawn(runtime_.checks.repeat({"self_test", kSelfTestInterval, {HostEvent::gate}},
                                      [this](CheckRun& run) { return test_paths(run); }));
   tasks.spawn(runtime_.checks.repeat({"traffic", kSelfTestInterval, {HostEvent::firewall}},
                                      [this](CheckRun& run) { return watch_traffic(run); }));
@@ -193,7 +193,7 @@ void SelfTestModule::check_health(HealthReport& report) {
   if (runtime_.config.self_test.enabled && !has_run_) {
     report.pending.emplace_back("the self-test has not run yet");
   }
-  results_.check_health(report);
+  results_.check_health(report, runtime_.config.lb.forward_accept);
 }
 
 void SelfTestModule::add_status(api::Status& status, TimePoint now) const {

@@ -1,6 +1,7 @@
 """What a script sees during a rolling change: `status --wait`, reloads, conf.d, drafts and repeated setup commands."""
 
 import contextlib
+import itertools
 import json
 import socket
 
@@ -198,6 +199,48 @@ def test_gate_needs_one_responding_upstream_for_each_zone(directory):
                 check_gate_fails(*causes)
             else:
                 check_gate_passes()
+
+
+@contextlib.contextmanager
+def forwarding_daemon(directory, behavior):
+    """Yields a daemon whose host has one name server, and a function that reloads it with further settings."""
+    def reload(settings):
+        daemon.config_path.write_text(f"{base}\n{settings}\n")
+        muster("reload", "--config", daemon.config_path, check=True)
+
+    base = f'mesos.masters = "http://127.0.0.1:5050"\nlb.enabled = false\nstate.directory = ""\ncontrol.socket = "{directory}/control.sock"'
+    with upstreams.dns_host(directory, upstreams.SERVERS[:1]), mesos.StubMaster(mesos.state([mesos.agent("10.2.0.1")])), \
+            Upstream(upstreams.SERVERS[0], {}, behavior), Daemon(directory) as daemon:
+        daemon.start(base)
+        check_gate_passes()
+        yield daemon, reload
+
+
+def test_gate_ignores_the_hosts_failing_name_server_but_not_a_wrong_zone(directory):
+    def reports_failure():
+        upstreams.query(f"time{next(numbers)}.example.org")
+        return any((problem["kind"], problem["level"]) == ("upstreams", "bad") for problem in daemon.get("/v1/status")["problems"])
+
+    numbers = itertools.count()
+    with forwarding_daemon(directory, Behavior(rcode=upstreams.SERVFAIL)) as (daemon, reload):
+        wait_until(reports_failure, "the status reports the server", interval=0.1)
+        check_gate_passes()
+        reload(f'dns.zones."corp.example" = ["{upstreams.SERVERS[0]}:5353"]')
+        wait_until(reports_failure, "the status reports the server again", interval=0.1)
+        check_gate_fails("corp.example", "dns.zones")
+
+
+def test_gate_accepts_no_check_from_before_a_reload(directory):
+    def causes():
+        return " ".join(daemon.get("/v1/status?max_check_age_ms=600000")["waiting_for"])
+
+    with forwarding_daemon(directory, Behavior()) as (daemon, reload):
+        wait_until(lambda: not causes(), "the earlier checks count without a reload")
+        reload("")
+        assert mentions(causes(), "upstreams")
+        wait_until(lambda: muster("status", "--wait", 0).returncode == 0, "the gate passes without a waiting time")
+        reload(f'dns.upstreams = ["{upstreams.SERVERS[0]}:5353"]')
+        assert muster("status", "--wait", 0).returncode == 3
 
 
 def test_gate_waits_for_haproxy_unless_marathon_is_down(namespaces, directory):

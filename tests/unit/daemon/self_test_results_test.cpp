@@ -51,6 +51,23 @@ TEST_CASE("a failure of the host's VIPs is not repeated for their backends") {
   CHECK(report.findings.front().text == "a. c");
 }
 
+TEST_CASE("blocked containers close the gate only without lb.forward_accept") {
+  for (const Path path : kPaths) {
+    for (const bool forward_accept : {false, true}) {
+      const bool is_exempt = path == Path::container_vip && forward_accept;
+      Results results;
+      HealthReport report;
+      for (unsigned i = 0; i < Results::kFailuresBeforeProblem; ++i) {
+        results.record({{path, Check::failure("blocked")}}, kFirstRound);
+        results.check_health(report, forward_accept);
+      }
+      CHECK(report.pending.empty() == is_exempt);
+      REQUIRE(report.findings.size() == 1);
+      CHECK((report.findings.front().gate == Gate::open) == is_exempt);
+    }
+  }
+}
+
 TEST_CASE("a self-test path that cannot run or no longer exists is no problem") {
   Results results;
   for (unsigned i = 0; i < Results::kFailuresBeforeProblem; ++i) {
