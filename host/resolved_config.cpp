@@ -13,6 +13,7 @@
 namespace muster::host {
 namespace {
 
+/// For a rollback, deploy/package/services.sh replaces the command that sets the address.
 constexpr std::string_view kUnitStart = R"([Unit]
 Description=Route cluster names from systemd-resolved to muster
 ConditionPathExists=/etc/systemd/resolved.conf.d/muster.conf
@@ -24,17 +25,25 @@ StartLimitIntervalSec=0
 Type=oneshot
 Restart=on-failure
 RestartSec=1s
-ExecStart=sh -c 'test -e /sys/class/net/muster-dns || ip link add muster-dns type veth peer name musterpeer'
-# systemd-resolved lists every address under the host's name, and glibc would sort link-local ones first.
+# Programs list interfaces by index, so a high index puts this one behind the host's own.
+ExecStart=sh -c 'test -e /sys/class/net/muster-dns || \
+  ip link add muster-dns index 1048575 type veth peer name musterpeer || \
+  ip link add muster-dns type veth peer name musterpeer'
 ExecStart=-ip link set musterpeer addrgenmode none
 ExecStart=-ip link set muster-dns addrgenmode none
-ExecStart=-ip -6 address flush dev musterpeer
-ExecStart=-ip -6 address flush dev muster-dns
-# It ignores an interface without a carrier or an address. This is the dummy address of RFC 7600.
+# systemd-resolved ignores an interface without a carrier or an address.
 ExecStart=ip link set musterpeer up
 ExecStart=ip link set muster-dns up
-ExecStart=ip address replace 192.0.0.8/32 dev muster-dns scope site
-ExecStart=ip -4 address flush dev muster-dns to 169.254.0.0/16
+# Interface scans skip a link-local address, and glibc sorts an unreachable one last among those of the host's name.
+# The addresses of an earlier release stay as they are while a socket uses one, because its connection would hang.
+ExecStart=sh -ec 'sockets=$$(ss -tun exclude time-wait) || sockets=unknown; \
+  for address in $$(ip -brief address | grep -E "^muster(-dns|peer)@" | grep -o "[^ ]*/" | tr -d /); do \
+    if echo "$$sockets" | grep -qwF -e $$address -e unknown; then echo "keeping $$address, which is in use"; exit; fi; \
+  done; \
+  ip route replace unreachable 169.254.61.42 table local proto kernel; \
+  ip address replace 169.254.61.42/32 dev muster-dns scope site; \
+  ip -4 address flush dev muster-dns to 192.0.0.8; \
+  for link in muster-dns musterpeer; do ip -6 address flush dev $$link || true; done'
 ExecStart=resolvectl llmnr muster-dns no
 ExecStart=resolvectl dnsovertls muster-dns no
 )";
@@ -42,6 +51,7 @@ ExecStart=resolvectl dnsovertls muster-dns no
 constexpr std::string_view kSetDomains = "resolvectl domain muster-dns";
 constexpr std::string_view kSetAnchors = "ExecStart=resolvectl nta muster-dns ";
 constexpr std::string_view kSetServer = "ExecStart=resolvectl dns muster-dns ";
+constexpr const char* kSummaryStart = "# For `muster status`: if muster runs";
 
 /// The variable parts of the unit.
 struct ResolvedUnitSettings {
@@ -60,8 +70,8 @@ std::string unit_text(const ResolvedUnitSettings& unit) {
           : "sh -c 'if systemctl is-active --quiet muster; then set -- \"$$@\" \"~.\"; fi; exec " +
                 std::string{kSetDomains} + " \"$$@\"' sh";
   // resolved_conflict() searches for the lists in this form, also in release 0.5.0.
-  const std::string summary = "# For `muster status`: if muster runs" + unit.domains_if_running +
-                              "; else" + unit.domains_if_stopped + "; fi\n";
+  const std::string summary =
+      kSummaryStart + unit.domains_if_running + "; else" + unit.domains_if_stopped + "; fi\n";
   return installed_file_header() + std::string{kUnitStart} + std::string{kSetAnchors} +
          unit.trust_anchors + '\n' + summary + "ExecStart=" + set_domains +
          unit.domains_if_stopped + '\n' + std::string{kSetServer} + unit.server +
@@ -213,11 +223,14 @@ void register_with_resolved(HostFiles& files, const std::string& server,
 
 void upgrade_resolved_unit(HostFiles& files) {
   const std::string text = files.read(kResolvedUnit);
+  if (text.find("ip route replace unreachable") != std::string::npos) return;  // it is current
+  // Release 0.6.0 lists the domains in its summary, and 0.5.0 in two commands.
+  const bool has_summary = text.find(kSummaryStart) != std::string::npos;
   const std::string command{kSetDomains};
   const ResolvedUnitSettings unit{
       text_after(text, kSetServer, '\n'), text_after(text, kSetAnchors, '\n'),
-      text_after(text, "; then " + command, ';'), text_after(text, "; else " + command, ';')};
-  // Only the unit of 0.5.0 has all four parts.
+      text_after(text, has_summary ? kSummaryStart : "; then " + command, ';'),
+      text_after(text, has_summary ? "; else" : "; else " + command, ';')};
   if (text.find(kInstallMarker) == std::string::npos || unit.server.empty() ||
       unit.trust_anchors.empty() || unit.domains_if_running.empty() ||
       unit.domains_if_stopped.empty()) {

@@ -33,8 +33,8 @@ std::vector<std::string> cluster_search_domains(const HostFiles& files, const st
 void register_with_resolved(HostFiles& files, const std::string& server,
                             const dns::ServerOptions& dns);
 
-/// Rewrites the unit of release 0.5.0 with the same server and domains. That unit changed the
-/// address of the host's name, and let a shell expand the domains.
+/// Rewrites the unit of release 0.5.0 or 0.6.0 with the same server and domains. With those units,
+/// programs took the interface's address for the host's.
 void upgrade_resolved_unit(HostFiles& files);
 
 /// Returns the global servers that muster's drop-in replaces, as ADDRESS[:PORT][%INTERFACE].

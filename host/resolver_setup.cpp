@@ -227,7 +227,8 @@ Result<ResolverPlan, std::string> make_plan(const HostFiles& files) {
     plan.reloads.push_back({"sh", "-c",
                             "if test -e /" + std::string{kResolvedUnit} + "; then " +
                                 kRestartResolvedUnit +
-                                "; else ip link delete muster-dns || true; fi"});
+                                "; else ip link delete muster-dns; ip route delete unreachable "
+                                "169.254.61.42 table local 2>/dev/null || true; fi"});
   }
   if (is_changed(kNetworkManagerDropIn)) {
     plan.reloads.push_back({"systemctl", "try-reload-or-restart", "NetworkManager"});

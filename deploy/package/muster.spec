@@ -56,4 +56,5 @@ fi
 %postun
 #include services.sh
 #include host.sh
+[ "$1" = 0 ] || downgrade_resolver_files /usr/bin/muster
 [ "$1" != 0 ] || remove_systemd_overrides

@@ -513,6 +513,15 @@ TEST_CASE(
     CHECK(host.conflict().empty());
     CHECK(resolv_upgrade({.root = host.options.root}).changed);
     CHECK(host.tree() == installed);
+
+    // The unit of 0.6.0 differs only in the commands that set up the interface.
+    const std::string& current = installed.at(host::kResolvedUnit);
+    unit = host::installed_file_header();
+    unit += "ExecStart=ip address replace 192.0.0.8/32 dev muster-dns scope site\n";
+    unit += current.substr(current.find("ExecStart=resolvectl"));
+    host.put({{host::kResolvedUnit, unit}});
+    CHECK(resolv_upgrade({.root = host.options.root}).changed);
+    CHECK(host.tree() == installed);
   }
 }
 
