@@ -180,6 +180,14 @@ Result<void> filter_docker_bridge(netlink::Socket& socket, const std::string& ne
   return socket.transact(out.bytes());
 }
 
+bool is_docker_restart_pending(const std::filesystem::path& record_file) {
+  std::error_code no_record;
+  std::error_code no_pid_file;
+  const auto started = std::filesystem::last_write_time("/var/run/docker.pid", no_pid_file);
+  const auto installed = std::filesystem::last_write_time(record_file, no_record);
+  return !no_record && !no_pid_file && installed > started;
+}
+
 std::vector<network::PathProblem> find_docker_problems(const DockerExpectations& expected) {
   DockerProblems problems;
   auto socket = netlink::Socket::open(NETLINK_ROUTE);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <filesystem>
 #include <optional>
 #include <string>
 #include <vector>
@@ -35,6 +36,11 @@ Result<void> enable_docker_hairpin(netlink::Socket& socket);
 /// Passes the traffic between the containers of an overlay network through netfilter, so that
 /// network policy applies to it. Does nothing if Docker has no bridge for the network.
 Result<void> filter_docker_bridge(netlink::Socket& socket, const std::string& network);
+
+/// Returns true if the running dockerd started before `muster docker install` last changed its
+/// settings. `record_file` is that command's record of the change.
+bool is_docker_restart_pending(
+    const std::filesystem::path& record_file = "/etc/docker/daemon.json.muster-dns");
 
 struct DockerExpectations {
   std::optional<IpAddress> dns_address = {};  // the containers' name server

@@ -1,6 +1,5 @@
 #include <algorithm>
 #include <net/if.h>
-#include <system_error>
 
 #include "base/io/firewall/reader.hpp"
 #include "base/io/rtnetlink.hpp"
@@ -80,10 +79,6 @@ void check_container_dns(const config::Config& config, const DockerEngine& engin
   const auto server = servers.empty() ? std::nullopt : std::optional{servers.front()};
   const Severity level = config.docker.enabled ? Severity::missing : Severity::advice;
   const std::string failure = "containers on the default bridge cannot resolve cluster names: ";
-  std::error_code no_record;
-  std::error_code no_pid_file;
-  const auto started = std::filesystem::last_write_time("/var/run/docker.pid", no_pid_file);
-  const auto installed = std::filesystem::last_write_time(engine.record_file(), no_record);
   if (!server || !is_local_address(*server)) {
     found.push_back(
         {level, failure + "Docker does not give them muster's DNS server", kInstallCommand});
@@ -91,7 +86,7 @@ void check_container_dns(const config::Config& config, const DockerEngine& engin
     found.push_back(
         {level, failure + "muster does not respond on " + server->to_string(),
          config.docker.dns_address == server ? "sudo systemctl restart muster" : kInstallCommand});
-  } else if (!no_record && !no_pid_file && installed > started) {
+  } else if (host::is_docker_restart_pending(engine.record_file())) {
     found.push_back({level, "Docker has not been restarted since the installation",
                      "sudo systemctl restart docker"});
   } else if (const auto other =

@@ -229,13 +229,17 @@ PlanStep plan_docker_dns(const config::Config& config, const DockerEngine& engin
 }
 
 /// The proxy's connections come from the node, so network policy would allow all of its clients.
-PlanStep plan_docker_proxy(const DockerEngine& engine, const DockerSettings& settings,
-                           SetupPlan& plan) {
+PlanStep plan_docker_proxy(const config::Config& config, const DockerEngine& engine,
+                           const DockerSettings& settings, SetupPlan& plan) {
   if (engine.userland_proxy == false || settings.userland_proxy == false) return {};
   if (engine.userland_proxy) {
-    return std::string{
+    std::string conflict =
         "dockerd runs with --userland-proxy, which bypasses network policy; remove the option, and "
-        "restart Docker"};
+        "restart Docker";
+    if (config.policy.mode == "enforce") return conflict;
+    // Release 0.6.0 accepted the option during an audit, so an error would stop the upgrade.
+    print("warning: " + conflict + '\n');
+    return {};
   }
   plan_settings_edit(
       engine, [](const std::string& text) { return with_docker_proxy(text, false); },
@@ -250,37 +254,19 @@ Result<DockerSettings, std::string> read_settings(const SetupPlan& plan,
   return settings;
 }
 
-bool protects_docker_containers(const config::Config& config) {
-  return config.policy.mode == "enforce" &&
+/// An audit counts too, because it must see the callers that enforcement would deny.
+bool policy_covers_docker(const config::Config& config) {
+  return config.policy.mode != "off" &&
          std::ranges::any_of(config.networks.all, &ContainerNetwork::docker);
-}
-
-/// Reverts plan_docker_proxy(). A value that the operator has set stays.
-PlanStep plan_proxy_restoration(const DockerEngine& engine, const DockerSettings& settings,
-                                SetupPlan& plan) {
-  const auto installed = read_settings(plan, engine.record_file());
-  if (!installed) return installed.error();
-  if (!installed->userland_proxy || settings.userland_proxy != false) return {};
-  const auto original = read_settings(plan, engine.backup_file());
-  if (!original) return original.error();
-  // The proxy was on when the installation turned it off, even if the older backup has it off.
-  const auto value = original->userland_proxy ? std::optional{true} : std::nullopt;
-  const std::filesystem::path& path = engine.settings_file;
-  plan.write(engine.record_file(), with_docker_proxy(plan.read(engine.record_file()), {}), path);
-  plan.write(path, with_docker_proxy(plan.read(path), value), path);
-  plan.describe(path,
-                "restore \"userland-proxy\", because no Docker network enforces network policy");
-  plan.restarts_docker = true;
-  return {};
 }
 
 PlanStep plan_installation(const config::Config& config, const DockerEngine& engine,
                            SetupPlan& plan) {
   const auto settings = read_settings(plan, engine.settings_file);
   if (!settings) return settings.error();
-  PlanStep done = protects_docker_containers(config)
-                      ? plan_docker_proxy(engine, *settings, plan)
-                      : plan_proxy_restoration(engine, *settings, plan);
+  // The proxy is never turned on again here, because that would need a restart of Docker.
+  PlanStep done = policy_covers_docker(config) ? plan_docker_proxy(config, engine, *settings, plan)
+                                               : PlanStep{};
   if (!done) return done;
   if (!config.dns.enabled) return plan_muster_config(config, std::nullopt, plan);
   const auto address = choose_dns_address(

@@ -105,7 +105,16 @@ asio::awaitable<void> DockerModule::inspect(CheckRun& run) {
   host::DockerExpectations expected{.dns_address = config.docker.dns_address,
                                     .networks = network_.node_file().networks,
                                     .has_policy = config.policy.mode != "off"};
-  auto find = [expected = std::move(expected)] { return host::find_docker_problems(expected); };
+  auto find = [expected = std::move(expected), is_set_up = config.docker.enabled] {
+    auto problems = host::find_docker_problems(expected);
+    if (is_set_up && host::is_docker_restart_pending()) {
+      problems.push_back(
+          {"A restart of Docker is pending, so its name servers or its userland proxy are not yet "
+           "as `muster docker install` set them",
+           "drain the node at a convenient time, and restart Docker"});
+    }
+    return problems;
+  };
   auto finding = run.on_thread<std::vector<network::PathProblem>>(std::move(find));
   const std::vector<network::PathProblem> found = co_await std::move(finding);
   problems_.clear();

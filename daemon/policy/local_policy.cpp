@@ -363,9 +363,7 @@ std::vector<api::PolicyVerdict> LocalPolicy::verdicts(const VerdictRequest& requ
 std::vector<std::string> LocalPolicy::unprotected_apps(TimePoint now) const {
   std::set<std::string> messages;
   for (const network::ContainerFile& file : *containers) {
-    // In mode audit, `muster docker install` leaves the proxy on.
-    if (!enforces({}) || !is_proxied(*this, file.address) || !policy_of(settings.node, file))
-      continue;
+    if (!is_proxied(*this, file.address) || !policy_of(settings.node, file)) continue;
     messages.insert("app " + app_id_at(file.address) +
                     " is not protected: Docker's userland proxy exposes its host ports; run `sudo "
                     "muster docker install`, and restart Docker and the app");

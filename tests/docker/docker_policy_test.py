@@ -36,9 +36,9 @@ RULES = {None: EVERYONE, "": set(), "web": {"web"}, f"web:81, other:{PORT}/udp,t
 DOCKER_DNS = "172.17.0.1"
 
 
-def site_config(extra=""):
+def site_config(extra="", mode="enforce"):
     network = f'{DUAL_STACK_NETWORK}docker = true\nallow_from = {OUTSIDE_RANGES}\n[docker]\nenabled = true\ndns_address = "{DOCKER_DNS}"\n'
-    return policy_config(extra=extra, network=network)
+    return policy_config(mode, extra, network=network)
 
 
 class Caller(NamedTuple):
@@ -421,6 +421,27 @@ def test_default_deny_ends_the_connections_of_an_unreported_container(site):
 
         with site.settings("default_deny = true"):
             wait_until(is_reset, "the connection is reset", interval=0.25)
+
+
+def test_audit_sees_a_neighbor_at_a_host_port_and_a_reload_denies_it(site):
+    engine = site.engines[0]
+    node = engine.node
+    try:
+        site.overlay.reconfigure(node, site_config(mode="audit"))
+        engine.file(SETTINGS).write_text("{}")
+        assert engine.muster("docker", "install").returncode == 0
+        engine.restart()
+        with site.app(1, "audited", 3) as app:
+            def call():
+                return site.verdicts(["docker-other1"], node.address, app.host_port)
+
+            app.report("audited", "web")
+            wait_until(lambda: call() == [ALLOWED] and re.search(r"MUSTER_ALLOW.*other", node.run(MUSTER, "policy", "suggest", "/audited").stdout),
+                       "the audit lists the neighbor", interval=0.5)
+            site.overlay.reconfigure(node, site_config())
+            wait_until(lambda: call() == [REFUSED], "the neighbor is denied", interval=0.25)
+    finally:
+        site.overlay.reconfigure(node, site_config())
 
 
 def test_userland_proxy_is_reported_and_traced(site):

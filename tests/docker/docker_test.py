@@ -225,20 +225,21 @@ def test_removal_restores_the_files_also_after_policy_has_turned_off_the_proxy(s
     site.on_both(remove_and_install)
 
 
-def test_installation_turns_off_the_proxy_only_while_policy_protects_docker_containers(site):
+def test_installation_turns_off_the_proxy_once_policy_covers_docker_containers(site):
     def install_with_each_policy(engine):
         config, installed = engine.node.config_path, engine.file(SETTINGS).read_bytes()
         original = config.read_text()
         try:
-            for mode, docker in (("enforce", "true"), ("audit", "true"), ("enforce", "true"), ("enforce", "false"), ("off", "true")):
+            for mode, docker, is_off in (("enforce", "false", False), ("off", "true", False), ("audit", "true", True), ("off", "true", True)):
                 config.write_text(f'policy.mode = "{mode}"\n' + original.replace("docker = true", f"docker = {docker}"))
                 assert engine.muster("docker", "install").returncode == 0
-                if (mode, docker) == ("enforce", "true"):
+                if is_off:
                     assert json.loads(engine.file(SETTINGS).read_text())["userland-proxy"] is False
                 else:
                     assert engine.file(SETTINGS).read_bytes() == installed, (mode, docker)  # node 2 keeps its operator's setting
         finally:
             config.write_text(original)
+            engine.muster("docker", "remove")
             engine.muster("docker", "install")
             engine.restart()
 
@@ -698,6 +699,7 @@ def test_long_status_reports_isolated_bridges_before_the_installation(site):
     try:
         restart_muster(engine.node)
         wait_for_problem(engine.node, "ip filter FORWARD", "lb.forward_accept", traffic=lambda: request(site.containers["shop1"], "tcp", "11.9.1.1", 80))
+        assert "lb.forward_accept" in " ".join(engine.node.get("/v1/status")["waiting_for"])
     finally:
         engine.muster("docker", "install")
         restart_muster(engine.node)
@@ -710,8 +712,25 @@ def test_long_status_names_the_operators_chain(site):
     try:
         wait_for_problem(engine.node, "ip filter DOCKER-USER", traffic=lambda: request(site.containers["web1"], "tcp", "11.9.1.2", 80))
         assert "lb.forward_accept" not in docker_problem(engine.node)
+        gate = engine.node.run(MUSTER, "status", "--wait", 0)
+        assert gate.returncode == 0, gate.stderr  # the rule can be deliberate
     finally:
         engine.run("iptables", "-D", *rule)
+
+
+def test_long_proxy_option_of_dockerd_stops_enforcement_but_not_an_audit(site):
+    engine = site.engines[0]
+    config = engine.node.config_path
+    original = config.read_text()
+    try:
+        engine.restart("--userland-proxy=true")
+        for mode, status in (("audit", 0), ("enforce", 1)):
+            config.write_text(f'policy.mode = "{mode}"\n{original}')
+            done = engine.muster("docker", "install")
+            assert done.returncode == status and "--userland-proxy" in done.stdout + done.stderr
+    finally:
+        config.write_text(original)
+        engine.restart()
 
 
 def test_long_installation_refuses_a_conflict_with_dockerd_options(site):

@@ -45,7 +45,9 @@ argument_specs:
       muster_docker_restart:
         type: bool
         default: false
-        description: Whether to restart Docker if its settings have changed. That stops containers, unless Docker has live-restore.
+        description: >-
+          Whether to restart Docker if its settings have changed. That stops containers, unless Docker has live-restore.
+          A change of the package, or between the policy modes audit and enforce, causes no restart.
       muster_wait_seconds: &wait_option
         type: int
         default: 120

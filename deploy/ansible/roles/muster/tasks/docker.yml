@@ -5,18 +5,29 @@
   check_mode: false
   changed_when: muster_docker_setup.rc == 0 and (muster_docker_setup.stdout | from_json).changed
 
+- name: Decide whether the changes justify a restart of Docker
+  ansible.builtin.command:
+    cmd: "{{ muster_docker_script }} decide {{ '--package-only' if muster_package is changed and muster_config_file is not changed else '' }}"
+    stdin: "{{ lookup('ansible.builtin.file', 'docker_restart.py') }}"
+  register: muster_docker_decision
+  check_mode: false
+  changed_when: false
+
 - name: Wait for the daemon, which the Docker setup can restart
   ansible.builtin.import_tasks: wait.yml
 
+# In check mode, daemon.json is unchanged, so the decision does not include the first setup.
 - name: Restart Docker if its settings have changed
-  ansible.builtin.include_tasks: restart.yml
-  vars:
-    muster_unit: docker
-    muster_unit_files: [/etc/docker/daemon.json]
-    muster_unit_changed: "{{ (muster_docker_setup.stdout | from_json).restart_docker }}"
-  when: muster_docker_restart | bool
+  ansible.builtin.systemd:
+    name: docker
+    state: restarted
+  register: muster_docker_unit
+  when:
+    - muster_docker_restart | bool
+    - (muster_docker_decision.stdout | from_json).restart or
+      ((muster_docker_decision.stdout | from_json).first_setup and (muster_docker_setup.stdout | from_json).restart_docker)
 
 - name: Report that Docker needs a restart
   ansible.builtin.debug:
-    msg: Containers use muster only after Docker restarts. Drain the node and restart Docker, or set muster_docker_restart.
-  when: not muster_docker_restart | bool and (muster_docker_setup.stdout | from_json).restart_docker
+    msg: Docker's new settings apply only after a restart. Drain the node at a convenient time, and restart Docker.
+  when: muster_docker_unit is skipped and (muster_docker_setup.stdout | from_json).restart_docker

@@ -9,6 +9,13 @@
       muster_repository_key and muster_version.
     quiet: true
 
+- name: Record Docker's settings before any change
+  ansible.builtin.command:
+    cmd: "{{ muster_docker_script }} begin"
+    stdin: "{{ lookup('ansible.builtin.file', 'docker_restart.py') }}"
+  changed_when: false
+  when: muster_docker | bool
+
 - name: Copy the package file
   ansible.builtin.copy:
     src: "{{ muster_package_file }}"

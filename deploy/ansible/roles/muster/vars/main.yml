@@ -36,3 +36,5 @@ muster_source_is_missing: >-
 # In check mode, the commands of a package that the run would have installed are not available.
 muster_package_is_missing: "{{ muster_source_is_missing or (ansible_check_mode and muster_package is changed) }}"
 muster_setup_options: "--json{{ ' --dry-run' if ansible_check_mode else '' }}"
+# Runs files/docker_restart.py from standard input.
+muster_docker_script: "{{ ansible_facts.python.executable }} -{{ ' --dry-run' if ansible_check_mode else '' }}"
