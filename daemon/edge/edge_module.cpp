@@ -81,6 +81,8 @@ EdgeModule::EdgeModule(Runtime& runtime, ClusterState& state, GossipModule& goss
   edge_ = std::make_unique<edge::Edge>(runtime.control(), runtime.disk, std::move(options),
                                        runtime.registry);
   runtime.exposition.add(edge_->stats_collector());
+  closed_rule_files_ = &metrics::gauge(runtime.registry, "muster_edge_closed_rule_files",
+                                       "Invalid files with access rules, whose ports are closed");
   certificates_ = std::make_unique<edge::CertificateWatch>(
       runtime.control(), runtime.disk, config.edge.certificates, runtime.registry,
       [this] { edge_->set_certificate_files(certificates_->report()->copies); });
@@ -131,6 +133,7 @@ std::vector<std::string> EdgeModule::apps_denied_by_policy() const {
 
 void EdgeModule::poll() {
   if (edge_ != nullptr) {
+    closed_rule_files_->Set(static_cast<double>(edge_->closed_rule_files().size()));
     certificates_->refresh();
     update_knowledge();
   }
@@ -191,7 +194,7 @@ void EdgeModule::set_route_errors(const AppFactList& facts) {
     for (auto [entry, end] = by_route.equal_range(public_name(served.rules)); entry != end;
          ++entry) {
       const AppFact& fact = *entry->second;
-      if (identify(port).first == fact.app) route_errors_.emplace(port, assess_route(fact));
+      if (identify(port).first == fact.app) route_errors_.emplace(port, to_api(assess_route(fact)));
     }
   }
 }

@@ -90,6 +90,7 @@ class EdgeModule final : public Module {
   edge::DnsNames dns_names_;
   std::unique_ptr<edge::Edge> edge_;  // null without an [edge] section
   std::unique_ptr<edge::CertificateWatch> certificates_;
+  prometheus::Gauge* closed_rule_files_ = nullptr;
   std::vector<HealthListener> health_listeners_;
   std::string health_port_error_;
   std::vector<std::string> route_conflicts_;

@@ -324,3 +324,54 @@ tests:
           - {labels: '{alertname="MusterAppCrashLoop",app="/orders"}', value: 1}
           - {labels: '{alertname="MusterAppDegraded",app="/db"}', value: 1}
           - {labels: '{alertname="MusterRouteFailing",app="/api"}', value: 1}
+  - name: a failing site fires one alert with the metrics of 0.6.0, whose fault has gaps
+    interval: 1m
+    input_series:
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/dead",state="failed",reason="unhealthy"}', values: '5x30'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n1",app="/dead",port="0",code="5xx"}', values: '0+60x30'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n1",app="/dead",port="0",code="2xx"}', values: '0x30'}
+      - {series: 'muster_app_vip_info{job="nodes",instance="n1",app="/dead",name="dead.marathon"}', values: '1x30'}
+      - {series: 'muster_vip_without_backends{job="nodes",instance="n1",name="dead.marathon:80"}', values: '_ 1x29'}
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/quiet",state="failed",reason="unhealthy"}', values: '5x30'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n1",app="/quiet",port="0",code="5xx"}', values: '0+1x30'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n1",app="/quiet",port="0",code="2xx"}', values: '0x30'}
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/restarted",state="failed",reason="route_errors"}', values: '5 stale 5 stale 5x5 stale 5x19'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n1",app="/restarted",port="0",code="5xx"}', values: '0+60x30'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n1",app="/restarted",port="0",code="2xx"}', values: '0x30'}
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/tcp",state="failed",reason="unhealthy"}', values: '5x30'}
+      - {series: 'muster_edge_connect_errors_total{job="nodes",instance="n1",app="/tcp",port="0"}', values: '0+60x30'}
+      - {series: 'muster_edge_sessions_total{job="nodes",instance="n1",app="/tcp",port="0"}', values: '0+60x30'}
+    promql_expr_test:  # each value is the number of minutes in which the alert fired
+      - expr: sum by (alertname, app, name) (count_over_time(ALERTS{alertstate="firing", severity="critical", alertname!="MusterNotScraped"}[1h]))
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="MusterRouteFailing",app="/dead"}', value: 28}
+          - {labels: '{alertname="MusterRouteFailing",app="/quiet"}', value: 28}
+          - {labels: '{alertname="MusterRouteFailing",app="/restarted"}', value: 29}
+          - {labels: '{alertname="MusterRouteFailing",app="/tcp"}', value: 28}
+  - name: a burst of errors or a few errors of a degraded app fire no critical alert
+    interval: 1m
+    input_series:
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/burst",state="degraded",reason="host_down"}', values: '5x30'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n1",app="/burst",port="0",code="5xx"}', values: '0x9 300x20'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n1",app="/burst",port="0",code="2xx"}', values: '0+600x30'}
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/few",state="degraded",reason="unhealthy"}', values: '5x30'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n1",app="/few",port="0",code="5xx"}', values: '0+1x30'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n1",app="/few",port="0",code="2xx"}', values: '0+4x30'}
+    promql_expr_test:  # each value is the number of minutes in which the alert fired
+      - expr: sum by (alertname, app, name) (count_over_time(ALERTS{alertstate="firing", severity="critical", alertname!="MusterNotScraped"}[1h]))
+        eval_time: 30m
+        exp_samples: []
+  - name: a VIP outage fires its alert if the site fails too briefly for an alert
+    interval: 1m
+    input_series:
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/web",state="failed",reason="unhealthy"}', values: '5x30'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n1",app="/web",port="0",code="5xx"}', values: '0 9 9 9 18 18 18 27x23'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n1",app="/web",port="0",code="2xx"}', values: '0x30'}
+      - {series: 'muster_app_vip_info{job="nodes",instance="n1",app="/web",name="web.marathon"}', values: '1x30'}
+      - {series: 'muster_vip_without_backends{job="nodes",instance="n1",name="web.marathon:80"}', values: '_ 1x29'}
+    promql_expr_test:  # each value is the number of minutes in which the alert fired
+      - expr: sum by (alertname, app, name) (count_over_time(ALERTS{alertstate="firing", severity="critical", alertname!="MusterNotScraped"}[1h]))
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="MusterVipWithoutBackends",name="web.marathon:80"}', value: 27}

@@ -31,11 +31,12 @@ def check_alerts(panels):
     sections = anchors((SOURCE / "docs/runbook.md").read_text())
     released = re.findall(r"^[a-z].*", (SOURCE / "tests/page/runbook_anchors.txt").read_text(), re.M)
     check_none(f"the runbook keeps its {len(released)} released anchors", sorted(set(released) - sections))
-    rules = re.split(r"^ +- alert: ", (SOURCE / "deploy/alerts.yml").read_text(), flags=re.M)[1:]
+    preamble, *rules = re.split(r"^ +- alert: ", (SOURCE / "deploy/alerts.yml").read_text(), flags=re.M)
+    recorded = dict(re.findall(r"- record: (\S+)\n(.*?)\n\n", preamble, re.S))
     broken_links, wrong_panels, job_dependent = [], [], []
     for rule in rules:
         name = rule.split("\n", 1)[0]
-        expression = rule[:rule.index("labels:")]
+        expression = re.sub(r"muster:\w+", lambda found: recorded[found[0]], rule[:rule.index("labels:")])
         runbook_link, url, panel = (re.search(pattern, rule) for pattern in
                             [r'runbook: "runbook\.md#([a-z-]+)"', r"runbook_url: '.*/runbook#([a-z-]+)'", r'__panelId__: "(\d+)"'])
         if not (runbook_link and url and runbook_link[1] == url[1] and runbook_link[1] in sections):

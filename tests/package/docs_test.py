@@ -20,7 +20,7 @@ def test_index_lists_every_page():
 
 
 def test_alerts_page_lists_every_rule():
-    rules = [rule for group in yaml.safe_load((SOURCE / "deploy/alerts.yml").read_text())["groups"] for rule in group["rules"]]
+    rules = [rule for group in yaml.safe_load((SOURCE / "deploy/alerts.yml").read_text())["groups"] for rule in group["rules"] if "alert" in rule]
     expected = {f"| [`{rule['alert']}`](../{rule['annotations']['runbook']}) | {rule['labels']['severity']} | {rule.get('for', '0m')} |"
                 for rule in rules}
     listed = set(re.findall(r"^(\| \[`Muster.*?\| \w+ \| \w+ \|) \w.* \|$", (DOCS / "reference/alerts.md").read_text(), re.M))

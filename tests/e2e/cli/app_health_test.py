@@ -1,14 +1,13 @@
 """`muster apps`, `muster status`, the metrics and the alerts report each failing app, its fault's start and its callers."""
 
 import json
-import re
 import time
-import urllib.parse
 
 import pytest
 
-from testkit import SOURCE, find_program, require_programs, wait_until
+from testkit import require_programs, wait_until
 from testkit.cluster import Cluster, app
+from testkit.prometheus import prometheus, query_rows
 
 require_programs("haproxy")
 
@@ -81,21 +80,14 @@ def test_failing_route_is_a_problem_of_the_edge_node(incidents):
     assert incidents.lacks_problem(3, "edge")
 
 
-def test_prometheus_fires_one_alert_for_each_app(incidents, module_directory):
-    """The rules wait for minutes, so the test shortens each wait to two seconds."""
+def test_prometheus_fires_one_alert_for_each_app(incidents):
     require_programs("prometheus")
-    (module_directory / "alerts.yml").write_text(re.sub(r"for: \d+m", "for: 2s", (SOURCE / "deploy/alerts.yml").read_text()))
-    (module_directory / "prometheus.yml").write_text(json.dumps({
-        "global": {"scrape_interval": "1s", "evaluation_interval": "1s"}, "rule_files": [str(module_directory / "alerts.yml")],
-        "scrape_configs": [{"job_name": "muster", "static_configs": [{"targets": [f"10.66.0.{node}:61421" for node in incidents.nodes]}]}]}))
 
     def firing():
-        query = urllib.parse.urlencode({"query": 'ALERTS{alertstate="firing",app!=""}'})
-        text = incidents.run(1, "curl", "-sf", "-m", "20", f"http://127.0.0.1:9190/api/v1/query?{query}").stdout
-        return sorted((row["metric"]["alertname"], row["metric"]["app"]) for row in json.loads(text)["data"]["result"]) if text else []
+        rows = query_rows(incidents, 'ALERTS{alertstate="firing",app!=""}')
+        return sorted((row["metric"]["alertname"], row["metric"]["app"]) for row in rows)
 
-    with incidents.background(1, find_program("prometheus"), f"--config.file={module_directory}/prometheus.yml", "--log.level=error",
-                              f"--storage.tsdb.path={module_directory}/data", "--web.listen-address=127.0.0.1:9190"):
+    with prometheus(incidents, speedup=60):
         expected = [("MusterAppCrashLoop", "/orders"), ("MusterAppDegraded", "/db"), ("MusterRouteFailing", "/api")]
         wait_until(lambda: firing() == expected, detail=firing, interval=1)
 

@@ -17,13 +17,13 @@ import re
 import subprocess
 import sys
 import time
-import urllib.parse
 from collections.abc import Callable
 
 import pytest
 
-from testkit import SOURCE, find_program, poll, require_programs, wait_until
+from testkit import SOURCE, poll, require_programs, wait_until
 from testkit.cluster import Cluster, app
+from testkit.prometheus import JOB, METRICS_CONFIG, prometheus, query, query_rows
 
 NODE_COUNT = int(os.environ.get("MUSTER_ALERTS_NODES", 3))
 REAL_TIME = os.environ.get("MUSTER_ALERTS_REAL_TIME") == "1"
@@ -55,57 +55,37 @@ class MonitoredCluster(Cluster):
     """A cluster with Prometheus, upstream name servers and some traffic on node 1."""
 
     def __init__(self, directory):
-        self.files = directory
         # While these files exist, the tasks of /frail are healthy and the upstream name servers respond.
         self.health_file, self.upstream_file = directory / "healthy", directory / "upstream"
         self.health_file.touch()
         self.upstream_file.touch()
         upstreams = json.dumps([f"10.66.0.1:{port}" for port in UPSTREAM_PORTS])
         super().__init__([checked_app("/web", max_failures=3), checked_app("/frail", f"--health-file {self.health_file}", max_failures=0)],
-                         nodes=NODE_COUNT, config=f'[metrics]\nlisten = "0.0.0.0:61421"\n[dns]\nupstreams = {upstreams}\n', start_timeout=150)
+                         nodes=NODE_COUNT, config=f'{METRICS_CONFIG}[dns]\nupstreams = {upstreams}\n', start_timeout=150)
 
     def spawn(self, *command):
         """Runs a command on node 1 until the cluster stops."""
         self._cleanup.enter_context(self.background(1, *command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL))
 
     def start_prometheus(self):
-        seconds = {"m": 60, "h": 3600, "d": 86400}
-        rules = re.sub(r"(\[|for: )(\d+)([mhd])", lambda found: f"{found[1]}{max(1, int(found[2]) * seconds[found[3]] // SPEEDUP)}s",
-                       (SOURCE / "deploy/alerts.yml").read_text())
-        (self.files / "alerts.yml").write_text(rules)
-        (self.files / "prometheus.yml").write_text(json.dumps({
-            "global": {"scrape_interval": f"{SCRAPE_SECONDS}s", "evaluation_interval": f"{SCRAPE_SECONDS}s",
-                       "scrape_timeout": f"{min(SCRAPE_SECONDS, 10)}s"},
-            "rule_files": [str(self.files / "alerts.yml")],
-            "scrape_configs": [{"job_name": "some name", "static_configs": [{"targets": [f"10.66.0.{node}:61421" for node in self.nodes]}]}]}))
-        self.spawn(find_program("prometheus"), f"--config.file={self.files}/prometheus.yml", f"--storage.tsdb.path={self.files}/data",
-                   "--web.listen-address=127.0.0.1:9090", "--log.level=error")
-        wait_until(lambda: self.run(1, "curl", "-sf", "-m", "20", "http://127.0.0.1:9090/-/ready").returncode == 0, "Prometheus is ready")
-        wait_until(lambda: len(self.query_rows("up == 1")) == NODE_COUNT, "every node is scraped", interval=POLL_SECONDS)
-
-    def query(self, expression):
-        """Raises if Prometheus does not respond, which must not count as "no alerts"."""
-        return json.loads(self.output(1, "curl", "-s", "-m", "20", f"http://127.0.0.1:9090/api/v1/query?{urllib.parse.urlencode({'query': expression})}"))
-
-    def query_rows(self, expression):
-        return self.query(expression)["data"]["result"]
+        self._cleanup.enter_context(prometheus(self, SPEEDUP, SCRAPE_SECONDS))
 
     def firing(self):
         """Returns the subjects of each firing alert."""
         alerts = {}
-        for row in self.query_rows('ALERTS{alertstate="firing"}'):
+        for row in query_rows(self, 'ALERTS{alertstate="firing"}'):
             alerts.setdefault(row["metric"]["alertname"], set()).add(subject(row))
         return alerts
 
     def alert_history(self, since, state="firing"):
         """Returns the name, subject and duration in seconds of each alert that had this state since a monotonic time."""
-        rows = self.query_rows(f'count_over_time(ALERTS{{alertstate="{state}"}}[{time.monotonic() - since + 1:.0f}s])')
+        rows = query_rows(self, f'count_over_time(ALERTS{{alertstate="{state}"}}[{time.monotonic() - since + 1:.0f}s])')
         return sorted((row["metric"]["alertname"], subject(row), int(row["value"][1]) * SCRAPE_SECONDS) for row in rows)
 
     def query_panel(self, panel):
-        variables = {"$job": "some name", "$instance": ".*", "$__rate_interval": "60s", "$__range": "10m"}
+        variables = {"$job": JOB, "$instance": ".*", "$__rate_interval": "60s", "$__range": "10m"}
         for target in panel["targets"]:
-            yield self.query(re.sub(r"\$\w+", lambda found: variables.get(found[0], found[0]), target["expr"]))
+            yield query(self, re.sub(r"\$\w+", lambda found: variables.get(found[0], found[0]), target["expr"]))
 
 
 def checked_app(app_id, options="", *, max_failures):
