@@ -1,6 +1,7 @@
 """A daemon that was started by hand follows its node's address. tests/hosts/follow_test.py covers DHCP and systemd."""
 
 import contextlib
+import signal
 import socket
 import time
 import uuid
@@ -74,6 +75,20 @@ def test_late_address(overlay, node, config):
     start(node, config)
     set_address(node, FIRST)
     check_node_serves_at(overlay, node, FIRST)
+
+
+def test_address_that_arrives_during_the_start(node):
+    """At boot, wg-quick or DHCP can assign the address before the daemon's loops have started."""
+    set_address(node, None)
+    node.configure(NETWORK_CONFIG, lb="enabled = true")  # opening the driver takes long enough to pause the daemon
+    node.start()
+    wait_until(lambda: "is starting" in node.log(), "the daemon has read the host's addresses", interval=0.001)
+    node.process.send_signal(signal.SIGSTOP)
+    set_address(node, FIRST)
+    node.process.send_signal(signal.SIGCONT)
+    wait_until(lambda: node.process.poll() is not None or node.log().count("is starting") == 2, "the daemon restarts")
+    assert node.process.poll() is None
+    assert resolve(node, THIS_NODE) == FIRST
 
 
 def test_changed_address_is_followed_although_the_file_is_invalid(overlay, node):
