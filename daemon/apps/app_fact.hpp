@@ -7,7 +7,7 @@
 
 #include "api/diagnosis.hpp"
 #include "base/time.hpp"
-#include "daemon/diagnosis/reasons.hpp"
+#include "daemon/apps/findings.hpp"
 
 namespace muster::daemon {
 
@@ -21,13 +21,15 @@ enum class FactKind : std::uint8_t {
   unserved = 5,       // the node does not serve a route, a label or a container of the app
   not_queued = 6,     // a deployment has not reached the app, so Marathon launches no task yet
 };
-inline constexpr FactKind kLastFactKind = FactKind::not_queued;
 
-/// Returns true for the kinds that describe a current condition instead of counting failures. Their
-/// `last` is only the time of the latest sample, and no verdict depends on it.
-constexpr bool is_condition(FactKind kind) noexcept {
-  return kind != FactKind::task_failures && kind != FactKind::refused && kind != FactKind::route;
-}
+struct FactTraits {
+  std::string_view name;
+  Duration delay;     // a fact is reported when its failures span this time
+  Duration lifetime;  // after the last failure or sample
+  bool is_shared;     // all nodes receive the fact without a request
+  bool is_condition;  // the fact counts no failures, so `last` is only its latest sample
+};
+const FactTraits& traits_of(FactKind kind);
 
 /// One node's observation of an app, which the cluster state does not show.
 struct AppFact {
@@ -43,8 +45,10 @@ struct AppFact {
   bool is_partial = false;     // of `route` and `unserved`: some clients still succeed
   TimePoint first = {};
   TimePoint last = {};
+  std::string next_step = {};  // of `container_closed`
 
-  friend bool operator==(const AppFact&, const AppFact&) = default;
+  bool has_port_target() const { return target.starts_with(':'); }  // a service port
+  bool counts_clients() const { return kind == FactKind::refused || kind == FactKind::route; }
 };
 using AppFactList = std::vector<AppFact>;
 
@@ -62,7 +66,11 @@ inline bool have_nearly_all_failed(const AppFact& fact) noexcept {
   return fact.failed * 10 >= fact.total * 9;
 }
 
-AppFact unserved_fact(std::string app, const api::Diagnosis& status, std::string target = {});
+inline std::int64_t age_seconds(TimePoint then, TimePoint now) noexcept {
+  return now > then ? (now - then) / std::chrono::seconds{1} : 0;
+}
+
+AppFact unserved_fact(std::string app, const AppFinding& finding, std::string target = {});
 
 api::AppFact to_api(const AppFact& fact, TimePoint now);
 /// Accepts the facts of all versions. Returns nothing for an unknown kind.

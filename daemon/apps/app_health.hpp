@@ -24,13 +24,30 @@ struct HealthContext {
   bool is_partitioned = false;            // this node
 };
 
-/// Returns the verdict that all commands, the status page and the alerts show. `facts` are about
-/// this app, from any node.
-api::AppHealth assess_app(const TrackedApp& app, const AppFactList& facts,
-                          const HealthContext& context);
+/// The source of all that the commands, the status page and the metrics say about an app's health.
+struct AppRecord {
+  FindingList findings = {};
+  AppFactList facts = {};
+  std::map<Reason, std::uint64_t> impaired = {};  // task counts, even if they are no fault yet
+  std::uint64_t usable = 0;                       // instances
+  std::uint64_t wanted = 0;
+  std::uint64_t task_failures = 0;
+  std::uint64_t failed_attempts = 0;  // of clients
+  std::vector<std::string> vips = {};
+  TimePoint assessed_at = {};
+
+  const AppFinding& verdict() const;
+  /// Returns nothing unless the verdict is a fault.
+  api::Age fault_seconds() const;
+};
+using AppRecords = std::map<std::string, AppRecord>;  // by app ID
+
+/// `facts` are about this app, from any node.
+AppRecord assess_app(const TrackedApp& app, AppFactList facts, const HealthContext& context);
+api::AppHealth to_api(const AppRecord& record);
 
 /// Returns the status of a route from a fact of kind `route`.
-api::Diagnosis assess_route(const AppFact& fact);
+AppFinding assess_route(const AppFact& fact);
 /// Returns true if the tasks that these failures concern have since recovered or been replaced.
 bool is_resolved(const TrackedApp& app, const AppFact& fact, TimePoint now);
 /// Returns true for route errors that no verdict needs. Release 0.5.0 would still count them.
@@ -40,15 +57,14 @@ bool is_obsolete(const TrackedApp& app, const AppFact& fact);
 AppFactList find_lost_ingress(const AppTracker& tracker, const std::vector<Member>& members);
 
 /// Returns true if the app has been unable to serve for long enough to report its VIPs.
-bool has_vip_outage(const TrackedApp& app, const api::AppHealth& health, TimePoint now);
+bool has_vip_outage(const TrackedApp& app, const AppRecord& record);
 
 /// The start of each outage, by VIP name (`web.marathon:80`).
 using VipOutageTimes = std::map<std::string, TimePoint>;
 void check_vip_outages(const VipOutageTimes& outages, HealthReport& report);
 
 /// Returns the routes of failed apps on which this edge node fails nearly all requests.
-std::vector<std::string> find_failed_routes(const std::map<std::string, api::AppHealth>& apps,
-                                            const std::string& node);
+std::vector<std::string> find_failed_routes(const AppRecords& apps, const std::string& node);
 /// Call it after check_edge(), because a report has only one finding of the kind `edge`.
 void check_failed_routes(const std::vector<std::string>& routes, HealthReport& report);
 

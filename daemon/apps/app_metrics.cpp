@@ -28,34 +28,21 @@ void add_series(prometheus::MetricFamily& family, const std::string& app, Number
   series.gauge.value = series.counter.value = static_cast<double>(value);
 }
 
-/// An edge node has its own alerts. A mistake in the labels of an app that still serves may cost no
-/// traffic.
-bool needs_alert(const api::Diagnosis& status) {
-  const Reason reason = parse_reason(status.reason);
-  if (reason == Reason::edge) return false;
-  const bool is_mistake = group_of(reason) == ReasonGroup::label ||
-                          reason == Reason::no_edge_group || reason == Reason::route_rejected ||
-                          reason == Reason::route_shadowed || reason == Reason::vip_rejected;
-  return status.has_failed() || !is_mistake;
-}
-
 /// Returns the number of the app's virtual hosts that an edge node has closed. HAProxy has no
 /// counters for them. Service ports are excluded, because Marathon also assigns unused ones.
-std::size_t count_closed_routes(const api::AppHealth& health) {
+std::size_t count_closed_routes(const AppRecord& record) {
   std::set<std::string> routes;
-  for (const api::AppFact& fact : health.facts) {
-    const Reason reason = parse_reason(fact.reason);
-    if (reason != Reason::label_invalid && reason != Reason::route_rejected) continue;
-    if (!fact.partial && !fact.target.empty() && !fact.target.starts_with(':')) {
+  for (const AppFact& fact : record.facts) {
+    if (fact.reason != Reason::label_invalid && fact.reason != Reason::route_rejected) continue;
+    if (!fact.is_partial && !fact.target.empty() && !fact.has_port_target())
       routes.insert(fact.target);
-    }
   }
-  return health.status.has_failed() ? routes.size() : 0;
+  return record.verdict().has_failed() ? routes.size() : 0;
 }
 
 }  // namespace
 
-void AppMetrics::update(const std::map<std::string, api::AppHealth>& apps, const std::string& node,
+void AppMetrics::update(const AppRecords& apps, const std::string& node,
                         const VipOutageTimes& outages, std::int64_t unix_time) {
   auto usable =
       new_family("muster_app_usable_instances", "Instances of an app that can receive traffic");
@@ -68,25 +55,26 @@ void AppMetrics::update(const std::map<std::string, api::AppHealth>& apps, const
                            "Virtual hosts of a failed app that the ingress has closed");
   auto vips = new_family("muster_app_vip_info", "1 for each VIP name of an app");
   auto exported = convert_all(apps, [](const auto& entry) { return &entry; });
-  std::ranges::stable_sort(exported, {}, [](auto* entry) {
-    return std::pair{!entry->second.status.has_failed(), !entry->second.since_seconds};
+  std::ranges::stable_sort(exported, std::greater{}, [](auto* entry) {
+    return std::max(entry->second.verdict().severity, Severity::inactive);
   });
   for (const auto* entry : std::span{exported}.first(std::min(exported.size(), kMaxApps))) {
-    const auto& [app, health] = *entry;
-    add_series(usable, app, health.usable);
-    add_series(wanted, app, health.wanted);
-    if (health.since_seconds && needs_alert(health.status)) {
-      add_series(start, app, unix_time - *health.since_seconds,
-                 {{"state", health.status.state}, {"reason", health.status.reason}});
+    const auto& [app, record] = *entry;
+    add_series(usable, app, record.usable);
+    add_series(wanted, app, record.wanted);
+    if (record.verdict().needs_alert()) {
+      const api::Diagnosis status = to_api(record.verdict());
+      add_series(start, app, unix_time - *record.fault_seconds(),
+                 {{"state", status.state}, {"reason", status.reason}});
     }
-    for (const api::AppFact& fact : health.facts) {
-      if (fact.kind != "refused" || fact.node != node) continue;
+    for (const AppFact& fact : record.facts) {
+      if (fact.kind != FactKind::refused || fact.node != node) continue;
       add_series(refused, app, fact.failed, {{"target", fact.target}, {"caller", fact.caller}});
     }
-    if (const auto routes = count_closed_routes(health); routes > 0)
+    if (const auto routes = count_closed_routes(record); routes > 0)
       add_series(closed, app, routes);
     std::set<std::string> names;
-    for (const std::string& label : health.vips) names.insert(label.substr(0, label.rfind(':')));
+    for (const std::string& label : record.vips) names.insert(label.substr(0, label.rfind(':')));
     for (const std::string& name : names) add_series(vips, app, 1, {{"name", name}});
   }
   auto empty = new_family(

@@ -15,8 +15,8 @@ class AppMetrics final : public prometheus::Collectable {
   static constexpr std::size_t kMaxApps = 200;
 
   /// Exports refusals only from the facts of `node`, so that they can be summed over all nodes.
-  void update(const std::map<std::string, api::AppHealth>& apps, const std::string& node,
-              const VipOutageTimes& outages, std::int64_t unix_time);
+  void update(const AppRecords& apps, const std::string& node, const VipOutageTimes& outages,
+              std::int64_t unix_time);
   std::vector<prometheus::MetricFamily> Collect() const override;
 
  private:

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <functional>
 #include <utility>
 
 #include <boost/asio/post.hpp>
@@ -20,6 +19,7 @@
 #include "daemon/lb/lb_module.hpp"
 #include "daemon/lb/listings.hpp"
 #include "daemon/mesos/mesos_module.hpp"
+#include "daemon/policy/policy_module.hpp"
 #include "daemon/queries/query_module.hpp"
 #include "daemon/scheduler.hpp"
 #include "daemon/state/cluster_state.hpp"
@@ -33,18 +33,13 @@ constexpr std::size_t kSliceItems = 50;  // the control thread handles these wit
 /// A longer list is built in slices, and its request counts toward the limit of waiting clients.
 constexpr std::size_t kMaxAppsWithoutPause = 1'000;
 constexpr std::size_t kMaxFailingApps = 20;  // in /v1/status, and in the requests to Marathon
+constexpr std::size_t kMaxImpairments = 20;
 /// The kinds of problem that can make this node's connections to a working app fail.
 constexpr std::array<std::string_view, 5> kNodeFaults{"address", "kernel", "cut_off", "gossip",
                                                       "state_old"};
 
-/// Returns true for the facts that all nodes receive without a request.
-bool is_shared(const AppFact& fact) {
-  return fact.kind != FactKind::refused && fact.kind != FactKind::backends;
-}
-
-std::set<std::string> own_edge_groups(const Config& config) {
-  if (!config.edge.enabled) return {};
-  return {config.edge.scope.groups.begin(), config.edge.scope.groups.end()};
+Reason failure_of(const lb::Balancer::Failures& failures) {
+  return failures.refusing > 0 ? Reason::connection_refused : Reason::connection_timeout;
 }
 
 std::set<AgentId> unreachable_agents_on_live_hosts(const cluster::Cluster& cluster) {
@@ -68,7 +63,7 @@ double sample_rate(std::uint64_t count) {
 }  // namespace
 
 AppMonitor::AppMonitor(const Dependencies& modules)
-    : modules_{modules}, labels_{modules.mesos, own_edge_groups(modules.runtime.config)} {
+    : modules_{modules}, labels_{modules.mesos, modules.runtime.config} {
   modules_.runtime.exposition.add(metrics_);
   modules_.queries.add_call_source([this]() -> LocalCalls::Reader {
     return [calls = calls_](std::vector<NodeCall>& out) {
@@ -90,9 +85,7 @@ asio::awaitable<void> AppMonitor::pause() const {
 // ---- Facts ----
 
 void AppMonitor::record(const ClusterDelta& delta) {
-  const auto check_labels = [this](const Task& task) {
-    return parse_reason(labels_.parser_error(task).reason);
-  };
+  const auto check_labels = [this](const Task& task) { return labels_.parser_error(task).reason; };
   tracker_.apply(delta, check_labels, Clock::now());
   labels_.apply(delta);
   has_settled_records_ = false;
@@ -148,11 +141,9 @@ asio::awaitable<void> AppMonitor::add_backend_outages() {
     if (handled++ % kSliceItems == 0) co_await pause();
     if (!backend_outages_.contains(label.substr(0, label.rfind('/')))) continue;
     const char* const detail = failures.refusing > 0 ? "refused" : "timeout";
-    const Reason reason =
-        failures.refusing > 0 ? Reason::connection_refused : Reason::connection_timeout;
     for (const std::string& id : tracker_.apps_of(label)) {
       if (tracker_.apps().at(id).is_up)
-        add_fact({id, FactKind::backends, {}, {}, label, detail, 0, 0, reason});
+        add_fact({id, FactKind::backends, {}, {}, label, detail, 0, 0, failure_of(failures)});
     }
   }
 }
@@ -213,10 +204,10 @@ void AppMonitor::erase_resolved_routes() {
 
 void AppMonitor::sample_conditions() {
   // All nodes reject the same VIP addresses, so one of them reports those.
-  Facts unserved =
+  AppFactList unserved =
       labels_.list(modules_.state.cluster().leading() ? modules_.lb.running_balancer() : nullptr);
   std::ranges::move(modules_.edge.unserved_routes(), std::back_inserter(unserved));
-  for (const auto& source : sources_) std::ranges::move(source(), std::back_inserter(unserved));
+  std::ranges::move(modules_.policy.closed_tasks(), std::back_inserter(unserved));
   for (AppFact& fact : unserved) fact.node = address_;
   if (modules_.state.cluster().leading() && !node_faults_.contains("cut_off")) {
     std::ranges::move(find_lost_ingress(tracker_, *modules_.gossip.advertised_members()),
@@ -227,12 +218,12 @@ void AppMonitor::sample_conditions() {
 }
 
 void AppMonitor::sample_scheduler() {
-  Facts explanations;
+  AppFactList explanations;
   for (const auto& [id, text] : modules_.scheduler.explain_launches(launching_)) {
     if (!text.empty()) explanations.push_back({id, FactKind::marathon, address_, {}, {}, text});
   }
   local_.replace(FactKind::marathon, std::move(explanations), Clock::now());
-  Facts unqueued;
+  AppFactList unqueued;
   for (const std::string& id : modules_.scheduler.unqueued_apps()) {
     const auto app = tracker_.apps().find(id);
     if (app == tracker_.apps().end() || !app->second.may_await_deployment()) continue;
@@ -266,7 +257,8 @@ asio::awaitable<void> AppMonitor::tick() {
 
 /// Returns this node's shared facts, and optionally the others after them.
 std::vector<api::AppFact> AppMonitor::export_facts(bool with_unshared) const {
-  Facts facts = local_facts();
+  AppFactList facts = local_facts();
+  const auto is_shared = [](const AppFact& fact) { return traits_of(fact.kind).is_shared; };
   const auto others = std::ranges::stable_partition(facts, is_shared);
   if (!with_unshared) facts.erase(others.begin(), others.end());
   facts.resize(std::min(facts.size(), FactRecords::kMaxPerSource));
@@ -277,20 +269,25 @@ asio::awaitable<void> AppMonitor::update_records() {
   const auto instance_counts = modules_.scheduler.instance_counts();
   co_await pause();
   const TimePoint now = Clock::now();
-  Facts facts = known_facts();
+  AppFactList facts = known_facts();
   for (const AppFact& fact : facts) tracker_.observe(fact, now);
   tracker_.set_configured(instance_counts, now);
   tracker_.expire(now);
   const bool is_settled = facts.empty() && tracker_.unsettled().empty() && backend_outages_.empty();
   if (std::exchange(has_settled_records_, is_settled) && is_settled) co_return;
-  auto assessing = assess_in_slices(std::move(facts), AppMetrics::kMaxApps);
-  const Records records = co_await std::move(assessing);
+  co_await pause();
+  FactsByApp apps = select_apps(std::move(facts), AppMetrics::kMaxApps);
+  const HealthContext shared = context();
+  AppRecords records;
   launching_.clear();
-  for (const auto& [id, health] : records) {
-    const bool lacks_tasks = health.usable < health.wanted || health.task_failures > 0;
+  for (auto& [id, own] : apps) {
+    if (records.size() % kSliceItems == 0) co_await pause();
+    const TrackedApp& app = tracker_.apps().at(id);
+    const AppRecord& record = records[id] = assess_app(app, std::move(own), shared);
+    const bool lacks_tasks = record.usable < record.wanted || record.task_failures > 0;
     // One app is enough to have the launch queue read for all.
-    const bool may_wait = launching_.empty() && tracker_.apps().at(id).may_await_deployment();
-    const bool needs_cause = may_wait || (health.since_seconds && lacks_tasks);
+    const bool may_wait = launching_.empty() && app.may_await_deployment();
+    const bool needs_cause = may_wait || (record.verdict().is_fault() && lacks_tasks);
     if (needs_cause && launching_.size() < kMaxFailingApps) launching_.insert(id);
   }
   co_await pause();
@@ -300,8 +297,8 @@ asio::awaitable<void> AppMonitor::update_records() {
   metrics_->update(records, address_, vip_outages_, std::time(nullptr));
 }
 
-AppMonitor::Facts AppMonitor::local_facts(const std::string& id) const {
-  Facts facts = id.empty() ? local_.list() : local_.list(id);
+AppFactList AppMonitor::local_facts(const std::string& id) const {
+  AppFactList facts = local_.list(id);
   std::erase_if(facts, [this](const AppFact& fact) {
     const auto app = tracker_.apps().find(fact.app);
     return app != tracker_.apps().end() && is_obsolete(app->second, fact);
@@ -309,8 +306,8 @@ AppMonitor::Facts AppMonitor::local_facts(const std::string& id) const {
   return facts;
 }
 
-AppMonitor::Facts AppMonitor::known_facts() const {
-  Facts facts = local_facts();
+AppFactList AppMonitor::known_facts() const {
+  AppFactList facts = local_facts();
   append_facts(sharing_.remote(), Clock::now(), facts);
   return facts;
 }
@@ -325,51 +322,28 @@ HealthContext AppMonitor::context() const {
           .is_partitioned = node_faults_.contains("cut_off")};
 }
 
-std::map<std::string, AppMonitor::Facts> AppMonitor::select_apps(Facts facts,
-                                                                 std::size_t extra) const {
-  std::map<std::string, Facts> apps;
+AppMonitor::FactsByApp AppMonitor::select_apps(AppFactList facts, std::size_t extra) const {
+  FactsByApp apps;
   for (const auto& entry : tracker_.apps()) {
     if (extra-- == 0) break;
     apps.try_emplace(apps.end(), entry.first);
   }
   for (const std::string& id : tracker_.unsettled()) apps.try_emplace(id);
-  for (AppFact& fact : facts) apps[fact.app].push_back(std::move(fact));
+  for (AppFact& fact : facts) {
+    if (tracker_.apps().contains(fact.app)) apps[fact.app].push_back(std::move(fact));
+  }
   return apps;
 }
 
-AppMonitor::Records AppMonitor::assess(const Facts& facts, std::size_t extra) const {
-  const HealthContext shared = context();
-  Records records;
-  for (const auto& [id, own] : select_apps(facts, extra)) {
-    const auto app = tracker_.apps().find(id);
-    if (app != tracker_.apps().end()) records.emplace(id, assess_app(app->second, own, shared));
-  }
-  return records;
-}
-
-asio::awaitable<AppMonitor::Records> AppMonitor::assess_in_slices(Facts facts,
-                                                                  std::size_t extra) const {
-  co_await pause();
-  const auto apps = select_apps(std::move(facts), extra);
-  const HealthContext shared = context();
-  Records records;
-  for (const auto& [id, own] : apps) {
-    if (records.size() % kSliceItems == 0) co_await pause();
-    const auto app = tracker_.apps().find(id);
-    if (app != tracker_.apps().end()) records.emplace(id, assess_app(app->second, own, shared));
-  }
-  co_return records;
-}
-
-api::AppHealth AppMonitor::health_of(const std::string& id, Facts facts) const {
+AppRecord AppMonitor::record_of(const std::string& id, AppFactList facts) const {
   const auto app = tracker_.apps().find(id);
   if (app == tracker_.apps().end()) return {};
   std::erase_if(facts, [&id](const AppFact& fact) { return fact.app != id; });
-  return assess_app(app->second, facts, context());
+  return assess_app(app->second, std::move(facts), context());
 }
 
 api::Apps AppMonitor::list_named(const std::set<std::string>& names) const {
-  std::map<std::string, Facts> apps;
+  FactsByApp apps;
   for (const std::string& name : names) {
     for (const std::string& id : tracker_.apps_named(name)) apps.try_emplace(id);
   }
@@ -377,44 +351,44 @@ api::Apps AppMonitor::list_named(const std::set<std::string>& names) const {
     if (names.contains(marathon_task_name(id))) apps.try_emplace(id);
   }
   for (auto& [id, own] : apps) own = local_facts(id);
-  Facts remote;
+  AppFactList remote;
   append_facts(sharing_.remote(), Clock::now(), remote);
   for (const AppFact& fact : remote) {
     if (const auto app = apps.find(fact.app); app != apps.end()) app->second.push_back(fact);
   }
-  const HealthContext shared = context();
-  api::Apps rows;
-  for (const auto& [id, own] : apps) {
-    add_rows(id, assess_app(tracker_.apps().at(id), own, shared), rows);
-  }
+  api::Apps rows = list(std::move(apps), context());
   std::erase_if(rows, [&names](const api::AppSummary& row) { return !names.contains(row.name); });
   return rows;
 }
 
-void AppMonitor::add_rows(const std::string& id, const api::AppHealth& health,
-                          api::Apps& rows) const {
-  const auto app = tracker_.apps().find(id);
-  if (app == tracker_.apps().end()) return;
-  for (const auto& [name, tasks] : app->second.tasks_by_name) {
-    rows.push_back({id, name, static_cast<std::uint64_t>(tasks), health});
+api::Apps AppMonitor::list(FactsByApp apps, const HealthContext& shared) const {
+  api::Apps rows;
+  for (auto& [id, facts] : apps) {
+    const auto app = tracker_.apps().find(id);
+    if (app == tracker_.apps().end()) continue;
+    const api::AppHealth health = to_api(assess_app(app->second, std::move(facts), shared));
+    for (const auto& [name, tasks] : app->second.tasks_by_name) {
+      rows.push_back({id, name, static_cast<std::uint64_t>(tasks), health});
+    }
+    const bool matters = health.since_seconds || health.wanted > 0 || !health.callers.empty();
+    if (app->second.tasks == 0 && matters) rows.push_back({id, name_of(id), 0, health});
   }
-  const bool matters = health.since_seconds || health.wanted > 0 || !health.callers.empty();
-  if (app->second.tasks_by_name.empty() && matters) rows.push_back({id, name_of(id), 0, health});
+  return rows;
 }
 
-void AppMonitor::find_empty_vips(const Records& records, TimePoint now) {
+void AppMonitor::find_empty_vips(const AppRecords& records, TimePoint now) {
   const auto is_served = [&](const VipLabel& vip) {  // several apps may share a VIP
     return std::ranges::any_of(tracker_.apps_of(vip_label(vip)), [&](const std::string& id) {
       const TrackedApp& app = tracker_.apps().at(id);
       return app.is_up && app.vips.contains(vip) &&
-             !(records.contains(id) && has_vip_outage(app, records.at(id), now));
+             !(records.contains(id) && has_vip_outage(app, records.at(id)));
     });
   };
   vip_outages_.clear();
-  for (const auto& [id, health] : records) {
+  for (const auto& [id, record] : records) {
     const TrackedApp& app = tracker_.apps().at(id);
-    if (!has_vip_outage(app, health, now)) continue;
-    const TimePoint start = now - std::chrono::seconds{*health.since_seconds};
+    if (!has_vip_outage(app, record)) continue;
+    const TimePoint start = now - std::chrono::seconds{*record.fault_seconds()};
     for (const auto& entry : app.vips) {
       if (!is_served(entry.first)) vip_outages_.emplace(to_string(entry.first), start);
     }
@@ -442,16 +416,35 @@ void AppMonitor::check_health(HealthReport& report) {
 
 void AppMonitor::add_status(api::Status& status, TimePoint /*now*/) const {
   status.apps.total = tracker_.apps().size();
-  for (auto& [id, health] : assess(known_facts())) {
-    const std::uint64_t tasks = tracker_.apps().at(id).tasks;
-    if (tasks == 0 && health.wanted == 0) --status.apps.total;
-    if (!health.since_seconds) continue;
-    ++(health.status.has_failed() ? status.apps.failed : status.apps.degraded);
-    status.apps.failing.push_back({id, name_of(id), tasks, std::move(health)});
+  status.policy = modules_.policy.is_on();
+  const HealthContext shared = context();
+  std::vector<api::AppSummary>& failing = status.apps.failing;
+  for (auto& [id, facts] : select_apps(known_facts(), 0)) {
+    const TrackedApp& app = tracker_.apps().at(id);
+    const AppRecord record = assess_app(app, std::move(facts), shared);
+    if (app.tasks == 0 && record.wanted == 0) --status.apps.total;
+    for (const auto& [reason, count] : record.impaired) {
+      status.impaired.push_back({id, "", std::string{to_string(reason)}, count});
+    }
+    if (!record.verdict().is_fault()) continue;
+    ++(record.verdict().has_failed() ? status.apps.failed : status.apps.degraded);
+    failing.push_back({id, name_of(id), app.tasks, to_api(record)});
   }
-  std::ranges::stable_partition(status.apps.failing,
-                                [](const auto& app) { return app.health.status.has_failed(); });
-  status.apps.failing.resize(std::min(status.apps.failing.size(), kMaxFailingApps));
+  std::ranges::stable_partition(failing, [](auto& app) { return app.health.status.has_failed(); });
+  failing.resize(std::min(failing.size(), kMaxFailingApps));
+
+  std::vector<api::Impairment>& entries = status.impaired;
+  if (const lb::Balancer* const balancer = modules_.lb.running_balancer()) {
+    for (const auto& [label, failures] : balancer->failing_vips()) {
+      entries.push_back(
+          {"", label, std::string{to_string(failure_of(failures))}, failures.backends});
+    }
+  }
+  std::ranges::move(modules_.edge.rejected_apps(), std::back_inserter(entries));
+  std::ranges::stable_sort(entries, {},
+                           [](const auto& entry) { return parse_reason(entry.reason); });
+  status.more_impaired = entries.size() - std::min(entries.size(), kMaxImpairments);
+  entries.resize(entries.size() - status.more_impaired);
 }
 
 void AppMonitor::add_routes(Router& router) {
@@ -464,18 +457,15 @@ void AppMonitor::add_routes(Router& router) {
       });
   router.get("/v1/apps", {.needs_state = true}, [this](const Request& request) {
     const bool asks_all_nodes = request.text("nodes") == "all";
-    if (const std::string text = request.text("name"); !text.empty() && !asks_all_nodes) {
-      std::set<std::string> names;
-      for (const std::string_view name : split(text, ",")) names.emplace(name);
-      return cacheable({[apps = list_named(names)] { return list_response(apps); }, Cost::listing});
-    }
-    if (asks_all_nodes || tracker_.apps().size() > kMaxAppsWithoutPause) {
+    const std::string text = request.text("name");
+    if (asks_all_nodes || (text.empty() && tracker_.apps().size() > kMaxAppsWithoutPause)) {
       return metrics::work_after([this, asks_all_nodes] { return list_reply(asks_all_nodes); });
     }
-    api::Apps apps;
-    for (const auto& [id, health] : assess(known_facts(), kMaxAppsWithoutPause)) {
-      add_rows(id, health, apps);
-    }
+    std::set<std::string> names;
+    for (const std::string_view name : split(text, ",")) names.emplace(name);
+    api::Apps apps = text.empty()
+                         ? list(select_apps(known_facts(), kMaxAppsWithoutPause), context())
+                         : list_named(names);
     return cacheable({[apps = std::move(apps)] { return list_response(apps); }, Cost::listing});
   });
 }
@@ -483,15 +473,20 @@ void AppMonitor::add_routes(Router& router) {
 asio::awaitable<Reply> AppMonitor::list_reply(bool asks_all_nodes) {
   std::vector<api::AppFact> remote = sharing_.remote();
   if (asks_all_nodes) remote = co_await sharing_.query_all();
-  Facts facts = local_facts();
+  AppFactList facts = local_facts();
   append_facts(remote, Clock::now(), facts);
-  auto assessing = assess_in_slices(std::move(facts), tracker_.apps().size());
-  Records records = co_await std::move(assessing);
+  co_await pause();
+  FactsByApp selected = select_apps(std::move(facts), tracker_.apps().size());
+  const HealthContext shared = context();
   api::Apps apps;
-  apps.reserve(records.size());
-  for (auto record = records.begin(); record != records.end(); record = records.erase(record)) {
-    if (records.size() % kSliceItems == 0) co_await pause();
-    add_rows(record->first, record->second, apps);
+  apps.reserve(selected.size());
+  while (!selected.empty()) {
+    co_await pause();
+    FactsByApp slice;
+    while (!selected.empty() && slice.size() < kSliceItems) {
+      slice.insert(selected.extract(selected.begin()));
+    }
+    std::ranges::move(list(std::move(slice), shared), std::back_inserter(apps));
   }
   auto build = [apps = std::move(apps), asks_all_nodes] {
     return asks_all_nodes ? json_response(apps) : list_response(apps);

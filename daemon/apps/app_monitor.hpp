@@ -1,6 +1,5 @@
 #pragma once
 
-#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -22,6 +21,7 @@ namespace muster::daemon {
 
 class LbModule;
 class MesosModule;
+class PolicyModule;
 class QueryModule;
 
 /// Maintains the health record of each app, and serves it in /v1/apps, /v1/status and the metrics.
@@ -40,8 +40,8 @@ class AppMonitor final : public Module {
     LbModule& lb;
     QueryModule& queries;
     EdgeModule& edge;
+    const PolicyModule& policy;
   };
-  using Facts = AppFactList;
 
   explicit AppMonitor(const Dependencies& modules);
 
@@ -51,23 +51,19 @@ class AppMonitor final : public Module {
   void add_status(api::Status& status, TimePoint now) const override;
   void check_health(HealthReport& report) override;
   void record(const ClusterDelta& delta);
-  /// `source` returns the current facts of kind `unserved`. It is called every few seconds.
-  void add_condition_source(std::function<Facts()> source) {
-    sources_.push_back(std::move(source));
-  }
 
   /// Returns the facts that this node has seen itself, optionally only about one app.
-  Facts local_facts(const std::string& id = {}) const;
+  AppFactList local_facts(const std::string& id = {}) const;
   /// Adds the facts that the other nodes share.
-  Facts known_facts() const;
+  AppFactList known_facts() const;
   /// Ignores the facts about other apps. An unknown app has the default record.
-  api::AppHealth health_of(const std::string& id, Facts facts) const;
+  AppRecord record_of(const std::string& id, AppFactList facts) const;
   /// Returns the rows of /v1/apps that have one of these names.
   api::Apps list_named(const std::set<std::string>& names) const;
   const AppTracker& tracker() const noexcept { return tracker_; }
 
  private:
-  using Records = std::map<std::string, api::AppHealth>;
+  using FactsByApp = std::map<std::string, AppFactList>;
   using RouteTotals = std::map<edge::AppPort, edge::TrafficTotals>;
 
   asio::awaitable<void> tick();
@@ -85,13 +81,11 @@ class AppMonitor final : public Module {
   HealthContext context() const;
   asio::awaitable<void> update_records();
   /// Returns the facts of the unsettled apps, those with facts, and the first `extra` of all apps.
-  std::map<std::string, Facts> select_apps(Facts facts, std::size_t extra) const;
-  Records assess(const Facts& facts, std::size_t extra = 0) const;
-  /// Like assess(), but lets other work run. Only update_records() removes apps in the meantime.
-  asio::awaitable<Records> assess_in_slices(Facts facts, std::size_t extra) const;
+  FactsByApp select_apps(AppFactList facts, std::size_t extra) const;
+  /// Lets other work run. Only update_records() removes apps in the meantime.
   asio::awaitable<void> pause() const;
-  void add_rows(const std::string& id, const api::AppHealth& health, api::Apps& rows) const;
-  void find_empty_vips(const Records& records, TimePoint now);
+  api::Apps list(FactsByApp apps, const HealthContext& shared) const;
+  void find_empty_vips(const AppRecords& records, TimePoint now);
   asio::awaitable<Reply> list_reply(bool asks_all_nodes);
 
   Dependencies modules_;
@@ -100,10 +94,9 @@ class AppMonitor final : public Module {
   TimePoint changed_at_{};            // when a task last changed
   TimePoint next_sample_{};
   LabelFaults labels_;
-  std::vector<std::function<Facts()>> sources_;
   bool has_outage_condition_ = false;
   std::set<std::string> launching_;  // the apps whose missing tasks the scheduler should explain
-  Facts route_facts_;                // of the latest sample, unless they are resolved
+  AppFactList route_facts_;          // of the latest sample, unless they are resolved
   LocalAppFacts local_;
   FactSharing sharing_{modules_.runtime, modules_.gossip};
   std::string address_;  // of this node

@@ -6,7 +6,7 @@
 #include "base/marathon_id.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
-#include "daemon/diagnosis/app_labels.hpp"
+#include "daemon/apps/label_faults.hpp"
 #include "daemon/lb/listings.hpp"
 
 namespace muster::daemon {

@@ -3,8 +3,9 @@
 #include <algorithm>
 #include <variant>
 
+#include "base/nearest.hpp"
 #include "base/task_identity.hpp"
-#include "daemon/diagnosis/app_status.hpp"
+#include "base/text.hpp"
 #include "daemon/lb/listings.hpp"
 #include "daemon/mesos/mesos_module.hpp"
 #include "lb/core/vip_table.hpp"
@@ -20,16 +21,73 @@ bool has_literal_vip(const TaskPort& port) {
       port.vips, [](const VipLabel& vip) { return std::holds_alternative<IpAddress>(vip.host); });
 }
 
+/// Returns the values of the ingress labels whose name has this ending.
+std::set<std::string_view> label_values(const TaskList& tasks, std::string_view ending) {
+  std::set<std::string_view> values;
+  for (const auto& task : tasks) {
+    for (const auto& [name, value] : task->app ? task->app->labels : *task->edge_labels) {
+      if (!name.ends_with(ending) || name.ends_with("_DEPLOYMENT_GROUP")) continue;
+      if (is_edge_label(name)) values.insert(value);
+    }
+  }
+  return values;
+}
+
 }  // namespace
 
-api::Diagnosis LabelFaults::parser_error(const Task& task) const {
-  api::Diagnosis worst;
+std::set<std::string> edge_groups_of(const TaskList& tasks) {
+  std::set<std::string> groups;
+  for (const std::string_view value : label_values(tasks, "_GROUP")) {
+    for (const std::string_view group : split(value, ", \t\r\n")) groups.emplace(group);
+  }
+  return groups;
+}
+
+AppFinding diagnose_label(const mesos::LabelErrors::Error& error) {
+  if (error.kind == "vip_label") return {Severity::failed, Reason::label_invalid, error.text};
+  if (error.kind == "label_name") return {Severity::failed, Reason::label_misspelled, error.text};
+  if (error.kind == mesos::kTraefikLabelKind) {
+    return {
+        Severity::inactive, Reason::label_warning, error.text,
+        "To use muster's ingress, add these labels; see \"From Traefik\" in the migration guide"};
+  }
+  const Reason reason = error.kind == "vip_policy" ? Reason::label_invalid : Reason::label_warning;
+  return {Severity::degraded, reason, error.text};
+}
+
+AppFinding diagnose_rejected_vip(const std::string& vip, const std::string& why) {
+  return {Severity::failed, Reason::vip_rejected, "VIP " + vip + " is ignored: " + why};
+}
+
+AppFinding diagnose_edge_group(const TaskList& tasks, const std::set<std::string>& served) {
+  // Without edge nodes, the labels are meant for another load balancer, such as marathon-lb.
+  if (served.empty() || served.contains("*")) return {};
+  const std::set<std::string> wanted = edge_groups_of(tasks);
+  if (wanted.empty() && label_values(tasks, "_VHOST").empty()) return {};
+  if (std::ranges::find_first_of(wanted, served) != wanted.end()) return {};
+  const std::vector<std::string> known{served.begin(), served.end()};
+  // marathon-lb's two conventional groups resemble each other.
+  const bool is_mistake =
+      wanted.empty() || (!wanted.contains("internal") && !wanted.contains("external") &&
+                         nearest(*wanted.begin(), known));
+  const std::string cause = wanted.empty() ? "it has no HAPROXY_GROUP"
+                                           : "its HAPROXY_GROUP is " + in_quotes(join(wanted, ","));
+  return {is_mistake ? Severity::failed : Severity::inactive, Reason::no_edge_group,
+          "the ingress ignores the app: " + cause + ", and the edge nodes serve " + join(known)};
+}
+
+LabelFaults::LabelFaults(const MesosModule& mesos, const Config& config) : mesos_{mesos} {
+  const std::vector<std::string>& groups = config.edge.scope.groups;
+  if (config.edge.enabled) edge_groups_.insert(groups.begin(), groups.end());
+}
+
+AppFinding LabelFaults::parser_error(const Task& task) const {
+  AppFinding worst;
   for (const auto& error : mesos_.label_errors(task.id)) {
     // The app works as intended while Traefik serves it.
     if (error.kind == mesos::kTraefikLabelKind) continue;
-    api::Diagnosis status = diagnose_label(error);
-    if (status.has_failed()) return status;
-    if (worst.is_ok()) worst = std::move(status);
+    AppFinding finding = diagnose_label(error);
+    if (finding.severity > worst.severity) worst = std::move(finding);
   }
   return worst;
 }
@@ -43,13 +101,13 @@ void LabelFaults::apply(const ClusterDelta& delta) {
       }
     }
     if (after == nullptr || task_reason(*after) != Reason::ok) continue;
-    api::Diagnosis status = parser_error(*after);
-    if (!status.has_failed() && !edge_groups_.empty()) {
-      api::Diagnosis group = diagnose_edge_group({after}, edge_groups_);
-      if (group.has_failed()) status = std::move(group);
+    AppFinding finding = parser_error(*after);
+    if (!finding.has_failed() && !edge_groups_.empty()) {
+      AppFinding group = diagnose_edge_group({after}, edge_groups_);
+      if (group.has_failed()) finding = std::move(group);
     }
-    if (status.is_ok() && std::ranges::none_of(after->ports, has_literal_vip)) continue;
-    suspects_[app_id_of(*after)][key_of(*after)] = {after, std::move(status)};
+    if (finding.is_ok() && std::ranges::none_of(after->ports, has_literal_vip)) continue;
+    suspects_[app_id_of(*after)][key_of(*after)] = {after, std::move(finding)};
   }
 }
 
@@ -57,9 +115,10 @@ AppFactList LabelFaults::list(const lb::Balancer* balancer) const {
   AppFactList facts;
   std::size_t group_faults = 0;
   for (const auto& [id, tasks] : suspects_) {
-    const auto& [task, status] = tasks.begin()->second;
-    const bool is_excess = status.reason == "no_edge_group" && ++group_faults > kMaxGroupFaults;
-    if (!status.is_ok() && !is_excess) facts.push_back(unserved_fact(id, status));
+    const auto& [task, finding] = tasks.begin()->second;
+    const bool is_excess =
+        finding.reason == Reason::no_edge_group && ++group_faults > kMaxGroupFaults;
+    if (!finding.is_ok() && !is_excess) facts.push_back(unserved_fact(id, finding));
     if (balancer == nullptr) continue;
     for (const TaskPort& port : task->ports) {
       for (const VipLabel& vip : port.vips) {

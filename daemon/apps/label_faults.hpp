@@ -4,41 +4,46 @@
 #include <memory>
 #include <set>
 #include <string>
-#include <utility>
 
 #include "base/cluster_delta.hpp"
 #include "daemon/apps/app_fact.hpp"
-
-namespace muster::lb {
-class Balancer;
-}
+#include "daemon/config.hpp"
+#include "lb/io/balancer.hpp"
+#include "mesos/core/label_errors.hpp"
 
 namespace muster::daemon {
 
 class MesosModule;
 
+/// Returns the groups of all HAPROXY_GROUP and HAPROXY_{n}_GROUP labels.
+std::set<std::string> edge_groups_of(const TaskList& tasks);
+
+/// Returns the verdict on a label that the Mesos parser has ignored.
+AppFinding diagnose_label(const mesos::LabelErrors::Error& error);
+AppFinding diagnose_rejected_vip(const std::string& vip, const std::string& why);
+/// Returns the verdict on the tasks' HAPROXY_GROUP, if edge nodes serve these groups.
+AppFinding diagnose_edge_group(const TaskList& tasks, const std::set<std::string>& served);
+
 /// Finds the apps with a label that this node ignores. The cost of list() is proportional to the
 /// apps with such a label or with a literal VIP address.
 class LabelFaults {
  public:
-  /// `edge_groups` is empty unless this is an edge node.
-  LabelFaults(const MesosModule& mesos, std::set<std::string> edge_groups)
-      : mesos_{mesos}, edge_groups_{std::move(edge_groups)} {}
+  LabelFaults(const MesosModule& mesos, const Config& config);
 
   void apply(const ClusterDelta& delta);
   /// Returns the most serious error that the Mesos parser has found in the task's labels.
-  api::Diagnosis parser_error(const Task& task) const;
+  AppFinding parser_error(const Task& task) const;
   /// With a balancer, also returns the VIP addresses that it rejects.
   AppFactList list(const lb::Balancer* balancer) const;
 
  private:
   struct Suspect {
     std::shared_ptr<const Task> task;
-    api::Diagnosis status;
+    AppFinding finding;
   };
 
   const MesosModule& mesos_;
-  std::set<std::string> edge_groups_;
+  std::set<std::string> edge_groups_;                           // empty unless this is an edge node
   std::map<std::string, std::map<TaskKey, Suspect>> suspects_;  // by app ID
 };
 

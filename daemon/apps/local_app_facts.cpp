@@ -5,40 +5,18 @@
 namespace muster::daemon {
 namespace {
 
-using namespace std::chrono_literals;
-
-/// Returns how long a fact outlives its last failure or sample.
-Duration lifetime_of(FactKind kind) {
-  if (kind == FactKind::task_failures) return 6min;  // Marathon's backoff is up to 5 minutes
-  return kind == FactKind::backends ? 1s : 30s;      // 1 s: until the first sample without it
-}
-
 bool is_reportable(const AppFact& fact) {
-  const auto span = fact.last - fact.first;
-  switch (fact.kind) {
-    case FactKind::task_failures:  // simultaneous failures are no loop
-      return fact.failed >= 3 && span >= 4s;
-    case FactKind::route:  // a dead route with few clients needs long for ten failures
-      return is_lasting(fact) || (fact.failed >= 5 && span >= 24s && have_nearly_all_failed(fact));
-    case FactKind::backends:  // a new task may need some time to open its port
-      return span >= 24s;
-    case FactKind::unserved:  // HAProxy restarts sooner; network policy has its own delay
-      return span >= 14s || fact.reason == Reason::container_closed;
-    case FactKind::marathon:
-    case FactKind::refused:  // the callers are listed before their refusals are lasting
-    case FactKind::not_queued:
-      break;
+  const bool is_due = fact.last - fact.first >= traits_of(fact.kind).delay;
+  if (fact.kind == FactKind::task_failures) return is_due && fact.failed >= 3;
+  if (fact.kind == FactKind::route) {  // a dead route with few clients needs long for ten failures
+    return is_lasting(fact) || (is_due && fact.failed >= 5 && have_nearly_all_failed(fact));
   }
-  return true;
+  return is_due || fact.reason == Reason::container_closed;  // network policy has its own delay
 }
 
 /// Less than 10% of failures is normal for a route.
 bool is_noise(std::uint64_t failed, std::uint64_t total) {
   return failed * 10 < total;
-}
-
-bool is_noise(const AppFact& fact) {
-  return is_noise(fact.failed, fact.total);
 }
 
 /// One success is a large share of a small sample, and must not end the outage of a route.
@@ -58,7 +36,7 @@ void LocalAppFacts::add(const AppFact& sample, TimePoint now) {
   const auto key = std::tuple{sample.kind, sample.app, sample.target, sample.caller};
   auto entry = entries_.find(key);
   if (entry == entries_.end()) {
-    if (is_noise(sample) || entries_.size() >= kMaxFacts) return;
+    if (is_noise(sample.failed, sample.total) || entries_.size() >= kMaxFacts) return;
     entry = entries_.emplace(key, Entry{sample}).first;
     entry->second.fact.first = now;
   } else {
@@ -72,12 +50,13 @@ void LocalAppFacts::add(const AppFact& sample, TimePoint now) {
                         : sample.is_partial;
   recent_failed += sample.failed;
   recent_total += sample.total;
-  if (!is_noise(sample) && !is_noise(recent_failed, recent_total)) {
+  if (!is_noise(sample.failed, sample.total) && !is_noise(recent_failed, recent_total)) {
     recent_failed = recent_total = 0;
     fact.detail = sample.detail;
+    fact.next_step = sample.next_step;
     fact.reason = sample.reason;
     fact.last = now;
-  } else if (is_noise(fact) && !is_reportable(fact)) {
+  } else if (is_noise(fact.failed, fact.total) && !is_reportable(fact)) {
     entries_.erase(entry);
   }
 }
@@ -94,27 +73,20 @@ void LocalAppFacts::replace(FactKind kind, AppFactList conditions, TimePoint now
 
 void LocalAppFacts::expire(TimePoint now) {
   std::erase_if(entries_, [now](const auto& entry) {
-    return now - entry.second.fact.last >= lifetime_of(entry.second.fact.kind);
+    return now - entry.second.fact.last >= traits_of(entry.second.fact.kind).lifetime;
   });
-}
-
-AppFactList LocalAppFacts::list() const {
-  AppFactList facts;
-  for (const auto& [key, entry] : entries_) {
-    if (is_reportable(entry.fact)) facts.push_back(entry.fact);
-  }
-  std::ranges::stable_partition(facts, has_priority);
-  return facts;
 }
 
 AppFactList LocalAppFacts::list(const std::string& app) const {
   AppFactList facts;
   for (auto entry = entries_.begin(); entry != entries_.end();) {
     const FactKind kind = std::get<0>(entry->first);
-    const auto end = entries_.lower_bound({kind, app + '\0', "", ""});
+    const auto end =
+        app.empty() ? entries_.end() : entries_.lower_bound({kind, app + '\0', "", ""});
     for (entry = entries_.lower_bound({kind, app, "", ""}); entry != end; ++entry) {
       if (is_reportable(entry->second.fact)) facts.push_back(entry->second.fact);
     }
+    if (entry == entries_.end()) break;
     entry = entries_.lower_bound({static_cast<FactKind>(static_cast<int>(kind) + 1), "", "", ""});
   }
   std::ranges::stable_partition(facts, has_priority);

@@ -20,9 +20,8 @@ class LocalAppFacts {
   void replace(FactKind kind, AppFactList conditions, TimePoint now);
   void expire(TimePoint now);
   /// Returns the facts that are more than isolated failures, the least important last.
-  AppFactList list() const;
-  /// Returns only the facts about one app.
-  AppFactList list(const std::string& app) const;
+  /// An empty `app` selects all apps.
+  AppFactList list(const std::string& app = {}) const;
 
  private:
   struct Entry {

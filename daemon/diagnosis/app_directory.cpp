@@ -1,13 +1,11 @@
 #include "daemon/diagnosis/app_directory.hpp"
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 
-#include "base/nearest.hpp"
-#include "base/problems.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
-#include "daemon/diagnosis/app_labels.hpp"
 
 namespace muster::daemon {
 
@@ -23,22 +21,18 @@ TaskList tasks_of_app(const TaskIndex& index, AppName name) {
 }
 
 std::string app_with_host(const cluster::Table& view, std::string_view host) {
+  const auto is_host = [host](std::string_view one) { return equals_ignoring_case(one, host); };
   const cluster::StoredTask::AppData* previous = nullptr;  // an app's tasks are neighbors
   for (const auto& [key, row] : view.rows()) {
     const auto* const data = row.visible ? row.value->app_data().get() : nullptr;
     if (data == nullptr || std::exchange(previous, data) == data) continue;
-    if (lists_virtual_host(data->marathon ? data->marathon->labels : *data->edge_labels, host)) {
+    for (const auto& [name, value] : data->marathon ? data->marathon->labels : *data->edge_labels) {
+      if (!name.ends_with("_VHOST") || std::ranges::none_of(split(value, ", \t"), is_host))
+        continue;
       return app_id_of(key.task, row.value->name(), row.value->discovery_name());
     }
   }
   return {};
-}
-
-std::string describe_unknown_app(const std::string& name, const api::Strings& ids) {
-  const auto similar = nearest(name.starts_with('/') ? name : '/' + name, ids);
-  return "no app named " + in_quotes(name) + " has a task" +
-         (similar ? "; did you mean " + *similar + '?'
-                  : "; check its deployment in the scheduler, or run `muster tasks`");
 }
 
 }  // namespace muster::daemon

@@ -2,12 +2,10 @@
 
 #include <string>
 #include <string_view>
-#include <vector>
 
-#include "api/app.hpp"
 #include "base/app_name.hpp"
 #include "cluster/core/table.hpp"
-#include "daemon/diagnosis/vip_status.hpp"
+#include "daemon/apps/findings.hpp"
 #include "daemon/queries/task_index.hpp"
 
 // Finds apps in the cluster view. These functions decode only the tasks that they return.
@@ -18,8 +16,5 @@ TaskList tasks_of_app(const TaskIndex& index, AppName name);
 
 /// Returns the ID of an app whose labels list the virtual host, or an empty string.
 std::string app_with_host(const cluster::Table& view, std::string_view host);
-
-/// Returns the error for an unknown app, with a similar ID if there is one.
-std::string describe_unknown_app(const std::string& name, const api::Strings& ids);
 
 }  // namespace muster::daemon

@@ -5,9 +5,9 @@
 #include <vector>
 
 #include "api/app.hpp"
+#include "daemon/apps/app_health.hpp"
 #include "daemon/diagnosis/vip_status.hpp"
 #include "dns/core/mesos_records.hpp"
-#include "mesos/core/label_errors.hpp"
 
 // The status of an app, as a pure function.
 namespace muster::daemon {
@@ -17,10 +17,6 @@ struct DiagnosisInput {
   struct KnownVip {
     lb::Balancer::VipStatus status;
     TaskList tasks;  // of all apps that declare the VIP
-  };
-  struct Part {
-    std::string node;
-    api::AppPart facts;
   };
 
   std::string id;
@@ -32,17 +28,13 @@ struct DiagnosisInput {
   std::optional<dns::Naming> naming = {};                 // empty if DNS is disabled
   std::string domain = {};
   NodeFindings node = {};
-  std::vector<Part> parts = {};
+  std::vector<api::AppPart> parts = {};  // one for each node; its routes list that node
+  std::vector<api::UnreachableNode> unheard = {};
   bool lacks_edge_part = false;  // a node that may route the app has not responded
-  api::AppHealth health = {};
+  AppRecord record = {};
 };
 
+/// Extends the verdict of the app's record with the findings of this request, which have no delay.
 api::App diagnose_app(const DiagnosisInput& input);
-
-/// Returns the verdict on a label that the Mesos parser has ignored.
-api::Diagnosis diagnose_label(const mesos::LabelErrors::Error& error);
-api::Diagnosis diagnose_rejected_vip(const std::string& vip, const std::string& why);
-/// Returns the verdict on the tasks' HAPROXY_GROUP, if edge nodes serve these groups.
-api::Diagnosis diagnose_edge_group(const TaskList& tasks, const std::set<std::string>& served);
 
 }  // namespace muster::daemon

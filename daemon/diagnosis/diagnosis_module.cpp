@@ -2,23 +2,21 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <set>
 #include <utility>
-#include <variant>
 
 #include <boost/asio/post.hpp>
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 
-#include "api/status.hpp"
 #include "base/external_vip.hpp"
 #include "base/io/exceptions.hpp"
 #include "base/io/local_addresses.hpp"
+#include "base/nearest.hpp"
 #include "base/policy_labels.hpp"
 #include "base/task_identity.hpp"
-#include "daemon/apps/app_monitor.hpp"
 #include "daemon/diagnosis/app_directory.hpp"
-#include "daemon/diagnosis/app_labels.hpp"
 #include "daemon/diagnosis/port_inspection.hpp"
 #include "daemon/edge/edge_module.hpp"
 #include "daemon/edge/edge_tag.hpp"
@@ -41,7 +39,6 @@ constexpr const char* kAppTopic = "app";
 constexpr const char* kPortTopic = "port";
 constexpr std::size_t kMaxAppIdBytes = 450;  // an ID and a name fit into one query
 constexpr std::size_t kMaxPartRows = 20;     // of each kind in one node's response
-constexpr std::size_t kMaxImpairments = 20;
 constexpr Duration kFullProbeTimeout = BackendProber::kTimeout + Duration{500};
 /// A refusal takes one round trip, and `muster wait` ignores timeouts.
 constexpr Duration kRefusalTimeout{300};
@@ -62,10 +59,10 @@ void add_policy_of_app(const api::Policy& policy, const std::string& name, api::
 }
 
 /// Replaces the app names in the denials with app IDs.
-void use_app_ids(std::vector<DiagnosisInput::Part>& parts, const AppMonitor& apps) {
+void use_app_ids(std::vector<api::AppPart>& parts, const AppMonitor& apps) {
   std::set<std::string> names;
-  for (const DiagnosisInput::Part& part : parts) {
-    for (const api::PolicyDenial& row : part.facts.denied) names.insert({row.from, row.to});
+  for (const api::AppPart& part : parts) {
+    for (const api::PolicyDenial& row : part.denied) names.insert({row.from, row.to});
   }
   if (names.empty()) return;
   std::map<std::string, std::string> ids;
@@ -73,31 +70,30 @@ void use_app_ids(std::vector<DiagnosisInput::Part>& parts, const AppMonitor& app
     const auto [entry, is_new] = ids.emplace(app.name, app.id);
     if (!is_new) entry->second = app.name;  // the name is ambiguous
   }
-  for (DiagnosisInput::Part& part : parts) {
-    for (api::PolicyDenial& denial : part.facts.denied) {
-      for (std::string* name : {&denial.from, &denial.to}) {
-        if (const auto id = ids.find(*name); id != ids.end()) *name = id->second;
-      }
+  for (api::AppPart& part : parts) {
+    for (api::PolicyDenial& row : part.denied) {
+      if (ids.contains(row.from)) row.from = ids.at(row.from);
+      if (ids.contains(row.to)) row.to = ids.at(row.to);
     }
   }
 }
 
-void add_probe_targets(const DiagnosisInput::KnownVip& vip, EndpointProbes::Targets& targets) {
-  if (vip.status.vip.protocol != Protocol::tcp) return;
-  // A static backend has no labels, but may be a protected container.
-  const bool is_protected = std::ranges::any_of(vip.tasks, [](const auto& task) {
-    return has_group_label(*task->edge_labels) || task->framework_id.str() == kExternalFramework;
-  });
-  for (const auto& backend : vip.status.backends) {
-    if (backend.weight > 0 || backend.rests) targets[backend.endpoint] |= is_protected;
+EndpointProbes::Targets probe_targets(const DiagnosisInput& input) {
+  EndpointProbes::Targets targets;
+  for (const DiagnosisInput::KnownVip& vip : input.vips) {
+    if (vip.status.vip.protocol != Protocol::tcp) continue;
+    // A static backend has no labels, but may be a protected container.
+    const bool is_protected = std::ranges::any_of(vip.tasks, [](const auto& task) {
+      return has_group_label(*task->edge_labels) || task->framework_id.str() == kExternalFramework;
+    });
+    for (const auto& backend : vip.status.backends) {
+      if (backend.weight > 0 || backend.rests) targets[backend.endpoint] |= is_protected;
+    }
   }
-}
-
-/// Another node's response cannot make this node connect to anything but the app's own tasks.
-void add_route_targets(const DiagnosisInput& input, EndpointProbes::Targets& targets) {
+  // Another node's response cannot make this node connect to anything but the app's own tasks.
   std::set<std::string> routed;
-  for (const DiagnosisInput::Part& part : input.parts) {
-    for (const api::AppRoute& route : part.facts.routes) {
+  for (const api::AppPart& part : input.parts) {
+    for (const api::AppRoute& route : part.routes) {
       routed.insert(route.endpoints.begin(), route.endpoints.end());
     }
   }
@@ -109,6 +105,7 @@ void add_route_targets(const DiagnosisInput& input, EndpointProbes::Targets& tar
       }
     }
   }
+  return targets;
 }
 
 /// A port on a task's host, which that host can inspect.
@@ -148,7 +145,7 @@ HttpResponse planned_vips_response(const ClusterDelta& cluster, const VipFilter&
     for (const Change<Task>& task : cluster.tasks) {
       if (declares.matches(*task.after)) tasks.push_back(task.after);
     }
-    reports.emplace_back(diagnose_vip(vip, tasks, node)).planned = true;
+    reports.emplace_back(diagnose_vip(vip, tasks, node).report).planned = true;
   }
   return json_response(reports);
 }
@@ -157,40 +154,13 @@ HttpResponse planned_vips_response(const ClusterDelta& cluster, const VipFilter&
 
 DiagnosisModule::DiagnosisModule(const Dependencies& modules)
     : modules_{modules}, probes_{modules.runtime.control()} {
-  modules_.apps.add_condition_source([&policy = modules_.policy] { return policy.closed_tasks(); });
   modules_.queries.set_serving_checks(
       {.failure = [this](const TaskList& tasks) { return serving_failure(tasks); },
        .refusal = [this](TaskList tasks) { return refusal(std::move(tasks)); },
-       .health = [&apps = modules_.apps](
-                     const std::string& id) { return apps.health_of(id, apps.known_facts()); }});
-}
-
-void DiagnosisModule::add_status(api::Status& status, TimePoint /*now*/) const {
-  status.policy = modules_.policy.is_on();
-  std::vector<api::Impairment> entries;
-  for (const std::string& id : modules_.apps.tracker().unsettled()) {
-    const TrackedApp& app = modules_.apps.tracker().apps().at(id);
-    std::map<Reason, std::uint64_t> counts;
-    for (const auto& entry : app.impaired) ++counts[entry.second.reason];
-    if (app.tasks_by_name.empty() && app.wanted() > 0) counts.try_emplace(Reason::no_tasks);
-    for (const auto& [reason, count] : counts) {
-      entries.push_back({id, "", std::string{to_string(reason)}, count});
-    }
-  }
-  if (const lb::Balancer* const balancer = modules_.lb.running_balancer()) {
-    for (const auto& [label, failures] : balancer->failing_vips()) {
-      const Reason reason =
-          failures.refusing > 0 ? Reason::connection_refused : Reason::connection_timeout;
-      entries.push_back({"", label, std::string{to_string(reason)}, failures.backends});
-    }
-  }
-  std::ranges::move(modules_.edge.rejected_apps(), std::back_inserter(entries));
-  std::ranges::stable_sort(entries, {},
-                           [](const auto& entry) { return parse_reason(entry.reason); });
-  const std::size_t listed = std::min(entries.size(), kMaxImpairments);
-  status.more_impaired = entries.size() - listed;
-  entries.resize(listed);
-  status.impaired = std::move(entries);
+       .health =
+           [&apps = modules_.apps](const std::string& id) {
+             return to_api(apps.record_of(id, apps.known_facts()));
+           }});
 }
 
 // ---- Facts ----
@@ -203,14 +173,14 @@ NodeFindings DiagnosisModule::node_findings() const {
     const bool has_failed = problem.kind == "kernel" ||
                             (problem.kind == "self_test" && modules_.self_test.host_vips_fail());
     if (problem.kind == "self_test" && !has_failed) continue;
-    findings.problems.push_back({.state = has_failed ? "failed" : "degraded",
-                                 .reason = std::string{problem.kind},
-                                 .cause = problem.text,
-                                 .next_step = "Fix this node's problem " +
-                                              std::string{problem.kind} +
-                                              " first; see `muster status` and the runbook"});
+    const std::string kind{problem.kind};
+    insert_finding({.severity = severity_of(!has_failed),
+                    .cause = problem.text,
+                    .next_step = "Fix this node's problem " + kind +
+                                 " first; see `muster status` and the runbook",
+                    .other_code = kind},
+                   findings.problems);
   }
-  std::ranges::stable_partition(findings.problems, &api::Diagnosis::has_failed);
   return findings;
 }
 
@@ -265,8 +235,8 @@ std::optional<DiagnosisInput> DiagnosisModule::local_input(const std::string& na
       .id = name.starts_with('/') ? name : '/' + name,
       .tasks = tasks_of_app(modules_.state.task_index(), modules_.scheduler.parse_app(name))};
   if (input.tasks.empty()) {
-    const api::AppHealth health = modules_.apps.health_of(input.id, modules_.apps.known_facts());
-    bool is_known = health.since_seconds || health.wanted > 0;
+    const AppRecord record = modules_.apps.record_of(input.id, modules_.apps.known_facts());
+    bool is_known = record.verdict().is_fault() || record.wanted > 0;
     for (const auto& entry : view.frameworks()) {
       input.is_suspended |= modules_.scheduler.is_suspended(entry.first, input.id);
       is_known |= modules_.scheduler.find_app(entry.first, input.id) != nullptr;
@@ -285,34 +255,31 @@ std::optional<DiagnosisInput> DiagnosisModule::local_input(const std::string& na
   return input;
 }
 
-/// Returns this node's response to a query for the app. `argument` is the app's ID, a newline and
-/// its name. Most nodes have nothing to add.
-std::string DiagnosisModule::local_part(const std::string& argument) const {
+/// `argument` is the app's ID, a newline and its name. Most nodes have nothing to add.
+void DiagnosisModule::send_local_part(const std::string& argument,
+                                      const ClusterQueries::Respond& respond) const {
   const std::size_t newline = argument.find('\n');
   const std::string app = argument.substr(0, newline);
   api::AppPart part;
   const AppName name = modules_.scheduler.parse_app(app);
+  if (name.prefix().empty()) return respond(std::nullopt);
   if (modules_.mesos.has_label_errors()) {
     for (const auto& task : tasks_of_app(modules_.state.task_index(), name)) {
       for (const auto& error : modules_.mesos.label_errors(task->id)) {
-        api::Diagnosis finding = diagnose_label(error);
-        if (part.labels.size() == kMaxPartRows || std::ranges::count(part.labels, finding) > 0) {
-          continue;
-        }
-        part.labels.push_back(std::move(finding));
+        const api::Diagnosis label = to_api(diagnose_label(error));
+        const bool is_new = std::ranges::count(part.labels, label) == 0;
+        if (is_new && part.labels.size() < kMaxPartRows) part.labels.push_back(label);
       }
     }
   }
   modules_.edge.describe_app(app, part);
   for (const AppFact& fact : modules_.apps.local_facts(app)) {
-    if (part.facts.size() < kMaxPartRows) {
-      part.facts.push_back(to_api(fact, Clock::now()));
-    }
+    if (part.facts.size() < kMaxPartRows) part.facts.push_back(to_api(fact, Clock::now()));
   }
   add_policy_of_app(modules_.policy.local_part(), argument.substr(newline + 1), part);
   if (part.routes.size() > kMaxPartRows) part.routes.resize(kMaxPartRows);
   if (part.denied.size() > kMaxPartRows) part.denied.resize(kMaxPartRows);
-  return json::serialize(api::to_json(part));
+  respond(json::serialize(api::to_json(part)));
 }
 
 /// `argument` has an endpoint, the client's address and, for UDP, the word "udp". Only the
@@ -323,31 +290,24 @@ void DiagnosisModule::inspect_port(const std::string& argument,
   const auto port = words.size() >= 2 ? Endpoint::parse(words[0]) : std::nullopt;
   const auto client = port ? IpAddress::parse(words[1]) : std::nullopt;
   if (!port || !client) return respond(std::nullopt);
-  if (*is_inspecting_ || std::ranges::count(local_addresses(), port->address) == 0) {
-    return respond(std::string{});
-  }
-  *is_inspecting_ = true;
-  asio::post(modules_.runtime.conntrack,
-             [endpoint = *port, source = *client, respond,
-              protocol = words.back() == "udp" ? Protocol::udp : Protocol::tcp,
-              is_inspecting = is_inspecting_, control = modules_.runtime.control()] {
-               api::Diagnosis found;
-               run_isolated("a port inspection", [&] {
-                 const auto state = read_port_state(endpoint, protocol, source);
-                 if (state) found = explain_port(endpoint, protocol, *state);
-               });
-               asio::post(control,
-                          [respond, is_inspecting, text = json::serialize(api::to_json(found))] {
-                            *is_inspecting = false;
-                            respond(text);
-                          });
-             });
+  const bool is_local = std::ranges::count(local_addresses(), port->address) > 0;
+  if (!is_local || is_inspecting_->exchange(true)) return respond(std::string{});
+  const Protocol protocol = words.back() == "udp" ? Protocol::udp : Protocol::tcp;
+  asio::post(modules_.runtime.conntrack, [=, is_inspecting = is_inspecting_] {
+    PortFault fault;
+    run_isolated("a port inspection", [&] {
+      const auto state = read_port_state(*port, protocol, *client);
+      if (state) fault = explain_port(*port, protocol, *state);
+    });
+    *is_inspecting = false;
+    const api::Diagnosis response{.cause = fault.cause, .next_step = fault.next_step};
+    respond(json::serialize(api::to_json(response)));
+  });
 }
 
-asio::awaitable<void> DiagnosisModule::probe_and_inspect(EndpointProbes::Targets targets,
-                                                         DiagnosisInput* input) {
+asio::awaitable<void> DiagnosisModule::probe_and_inspect(DiagnosisInput* input) {
   NodeFindings& node = input->node;
-  node.probes = co_await probes_.run(std::move(targets), kFullProbeTimeout);
+  node.probes = co_await probes_.run(probe_targets(*input), kFullProbeTimeout);
   TaskList tasks = input->tasks;
   for (const DiagnosisInput::KnownVip& vip : input->vips) {
     tasks.insert(tasks.end(), vip.tasks.begin(), vip.tasks.end());
@@ -372,15 +332,9 @@ asio::awaitable<void> DiagnosisModule::probe_and_inspect(EndpointProbes::Targets
 // ---- Routes ----
 
 void DiagnosisModule::add_routes(Router& router) {
-  modules_.gossip.queries().add(
-      kAppTopic, [this](const std::string& argument, const ClusterQueries::Respond& respond) {
-        const bool is_valid = !AppName{argument.substr(0, argument.find('\n'))}.prefix().empty();
-        respond(is_valid ? std::optional{local_part(argument)} : std::nullopt);
-      });
-  modules_.gossip.queries().add(
-      kPortTopic, [this](const std::string& argument, const ClusterQueries::Respond& respond) {
-        inspect_port(argument, respond);
-      });
+  ClusterQueries& queries = modules_.gossip.queries();
+  queries.add(kAppTopic, std::bind_front(&DiagnosisModule::send_local_part, this));
+  queries.add(kPortTopic, std::bind_front(&DiagnosisModule::inspect_port, this));
   router.get("/v1/diagnosis/app", {.needs_state = true},
              [this](const Request& request) { return app_reply(request); });
   router.get("/v1/diagnosis/vips", {.needs_state = true},
@@ -402,10 +356,14 @@ Reply DiagnosisModule::app_reply(const Request& request) {
     for (const auto& [id, app] : modules_.apps.tracker().apps()) {
       if (app.tasks > 0 || app.wanted() > 0) ids.push_back(id);
     }
-    return {[name, apps = std::move(ids)] {
-              return text_response(describe_unknown_app(name, apps) + '\n', 404);
-            },
-            Cost::listing};
+    auto build = [name, apps = std::move(ids)] {
+      const auto similar = nearest(name.starts_with('/') ? name : '/' + name, apps);
+      const std::string hint = similar
+                                   ? "did you mean " + *similar + '?'
+                                   : "check its deployment in the scheduler, or run `muster tasks`";
+      return text_response("no app named " + in_quotes(name) + " has a task; " + hint + '\n', 404);
+    };
+    return {std::move(build), Cost::listing};
   }
   return metrics::work_after(
       [this, known = std::move(*input), probe = request.text("probe") == "true"] {
@@ -420,39 +378,28 @@ asio::awaitable<Reply> DiagnosisModule::complete_app(DiagnosisInput input, bool 
       .argument = input.id.substr(0, kMaxAppIdBytes) + '\n' + name.substr(0, kMaxAppIdBytes)};
   const ClusterQueries::Responses responses =
       co_await modules_.gossip.queries().run(std::move(query));
-  std::vector<api::UnreachableNode> unheard;
   const gossip::MemberList members = modules_.gossip.advertised_members();
   const std::set<std::string> groups = edge_groups_of(input.tasks);
   for (const NodeResponse& response : *responses) {
     if (response.result == QueryResult::ok) {
       ErrorCode ignored;
-      input.parts.push_back(
-          {response.address, api::from_json<api::AppPart>(json::parse(response.text, ignored))});
+      auto part = api::from_json<api::AppPart>(json::parse(response.text, ignored));
+      for (api::AppRoute& route : part.routes) route.nodes = {response.address};
+      input.parts.push_back(std::move(part));
       continue;
     }
     const auto member = std::ranges::find(*members, response.node, &Member::id);
     input.lacks_edge_part |= member != members->end() && may_serve_any_group(*member, groups);
     if (response.status != MemberStatus::left) {
-      unheard.push_back({response.address, failure_reason(response)});
+      input.unheard.push_back({response.address, failure_reason(response)});
     }
   }
-  if (probe) {
-    EndpointProbes::Targets targets;
-    for (const DiagnosisInput::KnownVip& vip : input.vips) add_probe_targets(vip, targets);
-    add_route_targets(input, targets);
-    co_await probe_and_inspect(std::move(targets), &input);
-  }
+  if (probe) co_await probe_and_inspect(&input);
   use_app_ids(input.parts, modules_.apps);
-  AppMonitor::Facts seen;
-  for (const DiagnosisInput::Part& part : input.parts) {
-    append_facts(part.facts.facts, Clock::now(), seen);
-  }
-  input.health = modules_.apps.health_of(input.id, seen);
-  auto build = [all = std::move(input), unheard] {
-    api::App app = diagnose_app(all);
-    app.unheard = unheard;
-    return json_response(app);
-  };
+  AppFactList seen;
+  for (const api::AppPart& part : input.parts) append_facts(part.facts, Clock::now(), seen);
+  input.record = modules_.apps.record_of(input.id, std::move(seen));
+  auto build = [all = std::move(input)] { return json_response(diagnose_app(all)); };
   co_return Reply{std::move(build)};
 }
 
@@ -476,11 +423,7 @@ Reply DiagnosisModule::vips_reply(const Request& request) {
 }
 
 asio::awaitable<Reply> DiagnosisModule::complete_vips(DiagnosisInput input, bool probe) {
-  if (probe) {
-    EndpointProbes::Targets targets;
-    for (const DiagnosisInput::KnownVip& vip : input.vips) add_probe_targets(vip, targets);
-    co_await probe_and_inspect(std::move(targets), &input);
-  }
+  if (probe) co_await probe_and_inspect(&input);
   const lb::Balancer* const balancer = modules_.lb.running_balancer();
   auto build = [all = std::move(input), recount = balancer ? balancer->recount() : nullptr] {
     auto vips =
@@ -489,7 +432,7 @@ asio::awaitable<Reply> DiagnosisModule::complete_vips(DiagnosisInput input, bool
     api::VipReports reports;
     reports.reserve(vips.size());
     for (std::size_t i = 0; i < vips.size(); ++i) {
-      reports.push_back(diagnose_vip(vips[i], all.vips[i].tasks, all.node));
+      reports.push_back(diagnose_vip(vips[i], all.vips[i].tasks, all.node).report);
     }
     return json_response(reports);
   };
@@ -507,10 +450,10 @@ std::string DiagnosisModule::serving_failure(const TaskList& tasks) const {
     if (input.balances) return "ignores the VIP " + label + ": " + reason;
   }
   for (const DiagnosisInput::KnownVip& vip : input.vips) {
-    const api::VipReport report = diagnose_vip(vip.status, vip.tasks, input.node);
+    const auto [verdict, reasons, report] = diagnose_vip(vip.status, vip.tasks, input.node);
     // Replaced tasks are not meant to serve, as after scaling an app to zero.
-    if (!report.status.has_failed() || report.total == 0) continue;
-    return "cannot serve " + report.label + ": " + report.status.cause;
+    if (!verdict.has_failed() || report.total == 0) continue;
+    return "cannot serve " + report.label + ": " + verdict.cause;
   }
   return {};
 }
@@ -519,9 +462,7 @@ std::string DiagnosisModule::serving_failure(const TaskList& tasks) const {
 asio::awaitable<std::string> DiagnosisModule::refusal(TaskList tasks) {
   DiagnosisInput input{.id = {}, .tasks = std::move(tasks)};
   add_vips(input);
-  EndpointProbes::Targets targets;
-  for (const DiagnosisInput::KnownVip& vip : input.vips) add_probe_targets(vip, targets);
-  input.node.probes = co_await probes_.run(std::move(targets), kRefusalTimeout);
+  input.node.probes = co_await probes_.run(probe_targets(input), kRefusalTimeout);
   for (const api::AppInstance& instance : diagnose_app(input).instances) {
     if (parse_reason(instance.reason) == Reason::connection_refused) {
       co_return instance.task + " is " + instance.why;

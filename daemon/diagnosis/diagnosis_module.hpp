@@ -1,8 +1,10 @@
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <string>
 
+#include "daemon/apps/app_monitor.hpp"
 #include "daemon/diagnosis/app_status.hpp"
 #include "daemon/diagnosis/endpoint_probes.hpp"
 #include "daemon/gossip/cluster_query.hpp"
@@ -11,16 +13,7 @@
 
 namespace muster::daemon {
 
-class AppMonitor;
-class ClusterState;
-class EdgeModule;
-class GossipModule;
 class HealthModule;
-class LbModule;
-class MesosModule;
-class PolicyModule;
-class QueryModule;
-class Scheduler;
 class SelfTestModule;
 
 /// Collects the facts about an app or a VIP from the other modules and nodes, and serves the
@@ -39,13 +32,12 @@ class DiagnosisModule final : public Module {
     const PolicyModule& policy;
     const SelfTestModule& self_test;
     const HealthModule& health;
-    AppMonitor& apps;
+    const AppMonitor& apps;
   };
 
   explicit DiagnosisModule(const Dependencies& modules);
 
   void add_routes(Router& router) override;
-  void add_status(api::Status& status, TimePoint now) const override;
 
  private:
   NodeFindings node_findings() const;
@@ -53,15 +45,15 @@ class DiagnosisModule final : public Module {
       std::vector<lb::Balancer::VipStatus> statuses) const;
   void add_vips(DiagnosisInput& input) const;
   std::optional<DiagnosisInput> local_input(const std::string& name) const;
-  std::string local_part(const std::string& argument) const;
+  void send_local_part(const std::string& argument, const ClusterQueries::Respond& respond) const;
 
   Reply app_reply(const Request& request);
   Reply vips_reply(const Request& request);
   asio::awaitable<Reply> complete_app(DiagnosisInput input, bool probe);
   asio::awaitable<Reply> complete_vips(DiagnosisInput input, bool probe);
 
-  /// Probes the targets, and asks the host of the first failing one for the cause.
-  asio::awaitable<void> probe_and_inspect(EndpointProbes::Targets targets, DiagnosisInput* input);
+  /// Probes the backends, and asks the host of the first failing one for the cause.
+  asio::awaitable<void> probe_and_inspect(DiagnosisInput* input);
   void inspect_port(const std::string& argument, const ClusterQueries::Respond& respond);
 
   std::string serving_failure(const TaskList& tasks) const;
@@ -69,7 +61,7 @@ class DiagnosisModule final : public Module {
 
   Dependencies modules_;
   EndpointProbes probes_;
-  std::shared_ptr<bool> is_inspecting_ = std::make_shared<bool>(false);
+  std::shared_ptr<std::atomic_bool> is_inspecting_ = std::make_shared<std::atomic_bool>(false);
 };
 
 }  // namespace muster::daemon

@@ -33,10 +33,6 @@ void add_firewall_state(const Endpoint& port, Protocol protocol, const IpAddress
   }
 }
 
-api::Diagnosis explanation(std::string cause, std::string next_step) {
-  return {.cause = std::move(cause), .next_step = std::move(next_step)};
-}
-
 /// Returns the number of connections in the accept queues, or nothing if it cannot list sockets.
 std::optional<std::uint32_t> read_listeners(Port port, std::vector<IpAddress>& addresses) {
   std::uint32_t queued = 0;
@@ -71,7 +67,7 @@ std::optional<PortState> read_port_state(const Endpoint& port, Protocol protocol
   return state;
 }
 
-api::Diagnosis explain_port(const Endpoint& port, Protocol protocol, const PortState& state) {
+PortFault explain_port(const Endpoint& port, Protocol protocol, const PortState& state) {
   const bool is_tcp = protocol == Protocol::tcp;
   const std::vector<IpAddress>& sockets = is_tcp ? state.tcp_listeners : state.udp_sockets;
   const std::string host = port.address.to_string();
@@ -81,37 +77,35 @@ api::Diagnosis explain_port(const Endpoint& port, Protocol protocol, const PortS
            (bound.is_unspecified() && (bound.is_v6() || port.address.is_v4()));
   });
   if (is_tcp && state.unaccepted > 0) {
-    return explanation("the process on " + host +
-                           " is frozen or overloaded: its accept queue has " +
-                           plural(state.unaccepted, "connection") + " and does not shrink",
-                       "Restart the task, and give the app a health check that sends a request");
+    return {"the process on " + host + " is frozen or overloaded: its accept queue has " +
+                plural(state.unaccepted, "connection") + " and does not shrink",
+            "Restart the task, and give the app a health check that sends a request"};
   }
   if (!state.dropping_chain.empty()) {
-    return explanation(
-        "firewall chain " + state.dropping_chain + " on " + host + " blocks port " + number,
-        "Allow the ports of Mesos tasks in that chain, for all nodes");
+    return {"firewall chain " + state.dropping_chain + " on " + host + " blocks port " + number,
+            "Allow the ports of Mesos tasks in that chain, for all nodes"};
   }
   if (!state.translating_chain.empty()) {
-    return explanation("NAT chain " + state.translating_chain + " on " + host + " forwards port " +
-                           number + (listens ? " away from the process that listens on it" : ""),
-                       "Find the rule with `nft list ruleset` on that host. If its target is a "
-                       "container that has ended, delete the rule");
+    return {"NAT chain " + state.translating_chain + " on " + host + " forwards port " + number +
+                (listens ? " away from the process that listens on it" : ""),
+            "Find the rule with `nft list ruleset` on that host. If its target is a "
+            "container that has ended, delete the rule"};
   }
   if (listens) return {};
   if (!sockets.empty()) {
-    return explanation("on " + host + ", the app listens only on " +
-                           to_string(Endpoint{sockets.front(), port.port}),
-                       std::string{"Make the app listen on all addresses: "} +
-                           (port.address.is_v4() ? "0.0.0.0" : "::"));
+    return {"on " + host + ", the app listens only on " +
+                to_string(Endpoint{sockets.front(), port.port}),
+            std::string{"Make the app listen on all addresses: "} +
+                (port.address.is_v4() ? "0.0.0.0" : "::")};
   }
   if (!state.udp_sockets.empty() || !state.tcp_listeners.empty()) {
-    return explanation("on " + host + ", the app uses port " + number +
-                           (is_tcp ? " for UDP, not for TCP" : " for TCP, not for UDP"),
-                       std::string{R"(Declare the port with "protocol": )"} +
-                           (is_tcp ? R"("udp")" : R"("tcp")") + ", and redeploy the app");
+    return {"on " + host + ", the app uses port " + number +
+                (is_tcp ? " for UDP, not for TCP" : " for TCP, not for UDP"),
+            std::string{R"(Declare the port with "protocol": )"} +
+                (is_tcp ? R"("udp")" : R"("tcp")") + ", and redeploy the app"};
   }
-  return explanation("no process on " + host + " listens on port " + number,
-                     "Make the app listen on the port that Mesos assigns, such as $PORT0");
+  return {"no process on " + host + " listens on port " + number,
+          "Make the app listen on the port that Mesos assigns, such as $PORT0"};
 }
 
 }  // namespace muster::daemon

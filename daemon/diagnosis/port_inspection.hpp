@@ -5,7 +5,6 @@
 #include <string>
 #include <vector>
 
-#include "api/diagnosis.hpp"
 #include "base/endpoint.hpp"
 
 // Finds out on a task's own host why its port does not work.
@@ -25,7 +24,11 @@ struct PortState {
 std::optional<PortState> read_port_state(const Endpoint& port, Protocol protocol,
                                          const IpAddress& client);
 
-/// Returns only a cause and a next step. Both are empty if the state does not explain a failure.
-api::Diagnosis explain_port(const Endpoint& port, Protocol protocol, const PortState& state);
+/// Both texts are empty if the state does not explain a failure.
+struct PortFault {
+  std::string cause;
+  std::string next_step;
+};
+PortFault explain_port(const Endpoint& port, Protocol protocol, const PortState& state);
 
 }  // namespace muster::daemon

@@ -1,10 +1,9 @@
 #include "daemon/diagnosis/route_status.hpp"
 
 #include <algorithm>
-#include <optional>
 
 #include "base/text.hpp"
-#include "daemon/diagnosis/reasons.hpp"
+#include "daemon/apps/findings.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -21,9 +20,8 @@ api::Strings list_routes(const api::EdgeApp& app) {
   return routes;
 }
 
-/// Returns nothing if the port receives the requests of all its routes.
-std::optional<api::Diagnosis> diagnose_shadowing(const api::EdgeApp& app,
-                                                 const api::Edge& ingress) {
+/// Finds nothing if the port receives the requests of all its routes.
+AppFinding diagnose_shadowing(const api::EdgeApp& app, const api::Edge& ingress) {
   api::Strings parts;
   bool has_lost_host = false;
   for (const api::ShadowedRoute& route :
@@ -32,9 +30,9 @@ std::optional<api::Diagnosis> diagnose_shadowing(const api::EdgeApp& app,
     parts.push_back("requests for " + route.what + " go to " + route.goes_to);
     has_lost_host = has_lost_host || route.what.find('/') != std::string::npos;
   }
-  if (parts.empty()) return std::nullopt;
-  api::Diagnosis shadowed = diagnosis(Severity::failed, Reason::route_shadowed,
-                                      "another app takes precedence: " + join(parts, "; "));
+  if (parts.empty()) return {};
+  AppFinding shadowed{Severity::failed, Reason::route_shadowed,
+                      "another app takes precedence: " + join(parts, "; ")};
   if (!has_lost_host) {
     shadowed.next_step = "Give one of the apps another service port, or set HAPROXY_" +
                          std::to_string(app.port) + "_PORT";
@@ -43,112 +41,94 @@ std::optional<api::Diagnosis> diagnose_shadowing(const api::EdgeApp& app,
 }
 
 /// Explains why a port has no instances.
-api::Diagnosis diagnose_omission(const api::EdgeApp& app, edge::Omission omission) {
-  const auto failure = [](Reason reason, std::string cause, const char* next_step = nullptr) {
-    api::Diagnosis out = diagnosis(Severity::failed, reason, std::move(cause));
-    if (next_step != nullptr) out.next_step = next_step;
-    return out;
-  };
+AppFinding diagnose_omission(const api::EdgeApp& app, edge::Omission omission) {
   const std::string port = "port index " + std::to_string(app.port);
   switch (omission) {
     case edge::Omission::none:
       break;
     case edge::Omission::suspended:
-      return diagnosis(Severity::inactive, Reason::suspended, "the app has no instances");
+      return {Severity::inactive, Reason::suspended, "the app has no instances"};
     case edge::Omission::other_version:
-      return failure(Reason::no_tasks,
-                     "the running tasks are of a version that does not expose " + port);
+      return {Severity::failed, Reason::no_tasks,
+              "the running tasks are of a version that does not expose " + port};
     case edge::Omission::starting:
-      return failure(Reason::starting, "the app's tasks are not running yet");
+      return {Severity::failed, Reason::starting, "the app's tasks are not running yet"};
     case edge::Omission::no_port:
-      return failure(
-          Reason::route_rejected,
+      return {
+          Severity::failed, Reason::route_rejected,
           "the running tasks do not declare " + port +
               ", or not with the number in the app's server template",
-          "Declare the port in portDefinitions or portMappings, and use {port} in the template");
+          "Declare the port in portDefinitions or portMappings, and use {port} in the template"};
     case edge::Omission::no_vip:
-      return failure(Reason::route_rejected, "the VIP in the app's server template is not usable");
+      return {Severity::failed, Reason::route_rejected,
+              "the VIP in the app's server template is not usable"};
     case edge::Omission::denied:
-      return failure(Reason::policy_denied, "network policy denies the ingress access to the app",
-                     "Add @edge with the container port to the app's MUSTER_ALLOW");
+      return {Severity::failed, Reason::policy_denied,
+              "network policy denies the ingress access to the app",
+              "Add @edge with the container port to the app's MUSTER_ALLOW"};
   }
-  return failure(
-      Reason::no_tasks,
-      "no task is running: the tasks keep ending, or the scheduler has not replaced them");
+  return {Severity::failed, Reason::no_tasks,
+          "no task is running: the tasks keep ending, or the scheduler has not replaced them"};
 }
 
-/// Returns nothing unless an error of the edge node, such as invalid access rules, closes the
-/// ports.
-std::optional<api::Diagnosis> diagnose_closed_ports(const api::EdgeApp& app,
-                                                    const api::HaproxyStatus& haproxy) {
+bool has_open_port(const api::EdgeApp& app, const api::HaproxyStatus& haproxy) {
   const auto is_open = [&haproxy](std::uint64_t port) {
     return std::ranges::count(haproxy.open_ports, port) > 0;
   };
-  const bool serves_hosts = is_open(haproxy.http_port) || is_open(haproxy.https_port);
-  const bool is_served =
-      app.hosts.empty() ? !app.service_port || is_open(*app.service_port) : serves_hosts;
-  if (is_served || haproxy.last_error.empty()) return std::nullopt;
-  return api::Diagnosis{.state = "failed",
-                        .reason = "edge",
-                        .cause = haproxy.last_error,
-                        .next_step = "Correct the error that `muster edge` shows on the edge node"};
+  if (app.hosts.empty()) return !app.service_port || is_open(*app.service_port);
+  return is_open(haproxy.http_port) || is_open(haproxy.https_port);
 }
 
 /// Plain HTTP still works, unless the app redirects it.
-std::optional<api::Diagnosis> diagnose_certificates(const api::EdgeApp& app,
-                                                    const api::Edge& ingress) {
+AppFinding diagnose_certificates(const api::EdgeApp& app, const api::Edge& ingress) {
   for (const api::Certificate& expired : ingress.certificates.expired) {
     const auto host = std::ranges::find_first_of(app.hosts, expired.hosts);
     if (host == app.hosts.end() || ingress.haproxy.https_port == 0) continue;
-    return api::Diagnosis{.state = app.redirect_to_https ? "failed" : "degraded",
-                          .reason = "edge",
-                          .cause = "the certificate for " + *host + " expired on " + expired.ends,
-                          .next_step = "Renew " + expired.file + " on the edge node"};
+    return {severity_of(!app.redirect_to_https), Reason::edge,
+            "the certificate for " + *host + " expired on " + expired.ends,
+            "Renew " + expired.file + " on the edge node"};
   }
-  return std::nullopt;
+  return {};
 }
 
-api::Diagnosis route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
-                             const InstanceTally& instances, edge::Omission omission) {
+AppFinding route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
+                         const InstanceTally& instances, edge::Omission omission) {
   if (!ingress.haproxy.answers) {
-    return {.state = "failed",
-            .reason = "edge",
-            .cause = "HAProxy is not running on the edge node",
-            .next_step = "Run `systemctl status muster-edge` on the edge node"};
+    return {Severity::failed, Reason::edge, "HAProxy is not running on the edge node",
+            "Run `systemctl status muster-edge` on the edge node"};
   }
   if (!app.left_out.empty()) {
-    return diagnosis(Severity::failed, Reason::route_rejected,
-                     "the port is not served: " + app.left_out);
+    return {Severity::failed, Reason::route_rejected, "the port is not served: " + app.left_out};
   }
   if (app.instances.empty()) return diagnose_omission(app, omission);
   const auto shadowed = diagnose_shadowing(app, ingress);
   // An app without usable instances yields its routes, so its instances are the cause.
-  if (shadowed) return app.standby ? instances.verdict("instance") : *shadowed;
+  if (!shadowed.is_ok()) return app.standby ? instances.verdict("instance") : shadowed;
   if (!app.hosts.empty() && ingress.haproxy.http_port == 0 && ingress.haproxy.https_port == 0) {
-    api::Diagnosis closed =
-        diagnosis(app.service_port ? Severity::degraded : Severity::failed, Reason::route_rejected,
-                  "the edge node serves no host names, because its HTTP and HTTPS ports are off");
-    closed.next_step = "Set edge.http_port or edge.https_port";
-    return closed;
+    return {severity_of(app.service_port.has_value()), Reason::route_rejected,
+            "the edge node serves no host names, because its HTTP and HTTPS ports are off",
+            "Set edge.http_port or edge.https_port"};
   }
   if (!app.service_port_error.empty()) {
-    return diagnosis(app.hosts.empty() ? Severity::failed : Severity::degraded,
-                     Reason::route_rejected,
-                     "the service port is closed: " + app.service_port_error);
+    return {severity_of(!app.hosts.empty()), Reason::route_rejected,
+            "the service port is closed: " + app.service_port_error};
   }
-  if (const auto closed = diagnose_closed_ports(app, ingress.haproxy)) return *closed;
-  api::Diagnosis verdict = instances.verdict("instance");
+  // An error of the edge node, such as invalid access rules, can close the ports.
+  if (!ingress.haproxy.last_error.empty() && !has_open_port(app, ingress.haproxy)) {
+    return {Severity::failed, Reason::edge, ingress.haproxy.last_error,
+            "Correct the error that `muster edge` shows on the edge node"};
+  }
+  AppFinding verdict = instances.verdict("instance");
   if (verdict.has_failed()) return verdict;
   if (ingress.haproxy.at_connection_limit) {
-    return {.state = "degraded",
-            .reason = "edge",
-            .cause = "HAProxy has reached its connection limit, so new clients wait",
-            .next_step = "Raise `maxconn` in edge.d/global.cfg on the edge node"};
+    return {Severity::degraded, Reason::edge,
+            "HAProxy has reached its connection limit, so new clients wait",
+            "Raise `maxconn` in edge.d/global.cfg on the edge node"};
   }
-  if (const auto expired = diagnose_certificates(app, ingress)) return *expired;
+  if (auto expired = diagnose_certificates(app, ingress); !expired.is_ok()) return expired;
   if (!app.waits_for_reload && app.without_slot == 0) return verdict;
-  return diagnosis(Severity::degraded, Reason::reload_pending,
-                   "HAProxy must be reloaded before it serves all instances");
+  return {Severity::degraded, Reason::reload_pending,
+          "HAProxy must be reloaded before it serves all instances"};
 }
 
 }  // namespace
@@ -157,11 +137,11 @@ void diagnose_route(api::EdgeApp& app, const api::Edge& ingress, edge::Omission 
   InstanceTally instances;
   for (const api::EdgeInstance& instance : app.instances) {
     const Reason reason = parse_reason(instance.reason);
-    instances.add(reason, instance.endpoint, may_still_work(reason) && instance.state == "in");
+    instances.add(reason, instance.endpoint, may_still_work(reason) && instance.last_resort);
   }
   app.routes = list_routes(app);
-  app.usable = instances.usable();
-  app.status = route_verdict(app, ingress, instances, omission);
+  app.usable = instances.usable;
+  app.status = to_api(route_verdict(app, ingress, instances, omission));
 }
 
 }  // namespace muster::daemon

@@ -8,7 +8,7 @@ namespace muster::daemon {
 
 /// Sets the `routes`, `usable` and `status` of one port of an app. Its instances must have their
 /// reasons. Of `ingress`, it reads HAProxy's state and the shadowed routes, which must be sorted by
-/// app. `has_denied_task` is true if network policy keeps a task out of the instances.
+/// app.
 void diagnose_route(api::EdgeApp& app, const api::Edge& ingress,
                     edge::Omission omission = edge::Omission::none);
 

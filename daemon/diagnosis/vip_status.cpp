@@ -29,29 +29,31 @@ const char* describe_probe(ProbeResult result) {
 /// Joins a VIP's backends with the tasks that declare it.
 class BackendRows {
  public:
+  using Rows = std::vector<std::pair<Reason, api::BackendState>>;
+
   BackendRows(const lb::Balancer::VipStatus& vip, const TaskList& tasks, const NodeFindings& node)
-      : vip_{vip},
-        node_{node},
-        label_{vip_label(vip)},
-        is_static_{
-            std::ranges::any_of(tasks, [](const auto& t) { return is_static_backend(*t); })} {
+      : vip_{vip}, node_{node}, label_{vip_label(vip)} {
     for (const auto& task : tasks) add_task(*task);
     for (const VipBackend& backend : vip.backends) {
       const auto offer = unmatched_.extract(backend.host_endpoint.value_or(backend.endpoint));
       add_backend(backend, offer ? offer.mapped() : nullptr);
     }
     for (const auto& [endpoint, task] : unmatched_) add_unused(*task, to_string(endpoint));
-    std::ranges::stable_sort(rows_, {}, &api::BackendState::endpoint);
+    std::ranges::stable_sort(rows_, {},
+                             [](const auto& row) { return std::tie(row.second.endpoint); });
   }
 
-  std::vector<api::BackendState> take() { return std::move(rows_); }
+  Rows take() { return std::move(rows_); }
 
  private:
   void add_task(const Task& task) {
+    is_static_ |= is_static_backend(task);
     bool has_endpoint = false;
     const auto is_this_vip = [this](const VipLabel& label) { return vip_label(label) == label_; };
     for (const TaskPort& port : task.ports) {
-      if (std::ranges::none_of(port.vips, is_this_vip)) continue;
+      const auto label = std::ranges::find_if(port.vips, is_this_vip);
+      if (label == port.vips.end()) continue;
+      declared_ = &*label;
       for (const Endpoint& endpoint : port.endpoints) {
         has_endpoint = true;
         if (endpoint.address.family() != vip_.vip.endpoint.address.family()) continue;
@@ -68,12 +70,10 @@ class BackendRows {
 
   api::BackendState& add_row(const Task& task, std::string endpoint, std::string state,
                              Reason reason) {
-    return rows_.emplace_back(api::BackendState{.endpoint = std::move(endpoint),
-                                                .state = std::move(state),
-                                                .why = node_.condition_of(task),
-                                                .task = task.id.str(),
-                                                .agent = join(to_strings(task.agent_addresses)),
-                                                .reason = std::string{to_string(reason)}});
+    api::BackendState row{std::move(endpoint), std::move(state), node_.condition_of(task)};
+    row.task = task.id.str();
+    row.agent = join(to_strings(task.agent_addresses));
+    return rows_.emplace_back(reason, std::move(row)).second;
   }
 
   /// A new probe overrides the load balancer's earlier result, unless that keeps the backend out.
@@ -86,26 +86,13 @@ class BackendRows {
     return backend.refuses ? Reason::connection_refused : Reason::connection_timeout;
   }
 
-  std::optional<std::uint8_t> canary_label_of(const Task& task) const {
-    if (!vip_.canary_percent) return std::nullopt;
-    for (const TaskPort& port : task.ports) {
-      for (const VipLabel& label : port.vips) {
-        if (vip_label(label) == label_) return canary_percent_of(task, label);
-      }
-    }
-    return std::nullopt;
-  }
-
   void add_backend(const VipBackend& backend, const Task* task) {
     const std::string endpoint = to_string(backend.endpoint);
     const std::string state{backend_state(backend)};
     if (task == nullptr) {
-      rows_.push_back({.endpoint = endpoint,
-                       .state = state,
-                       .why = "no longer declared by any task",
-                       .connections = backend.connections,
-                       .reason = std::string{to_string(Reason::kernel_pending)},
-                       .share = backend.share});
+      api::BackendState row{endpoint, state, "no longer declared by any task", backend.connections};
+      row.share = backend.share;
+      rows_.emplace_back(Reason::kernel_pending, std::move(row));
       return;
     }
     Reason reason = node_.reason_of(*task);
@@ -115,12 +102,13 @@ class BackendRows {
     if (reason == Reason::ok || (is_tried && connection != Reason::ok)) {
       reason = connection;
     }
-    if (reason == Reason::ok && state == "pending") reason = Reason::kernel_pending;
+    const bool is_idle = backend.weight == 0 && !backend.rests;
+    if (reason == Reason::ok && is_idle && backend.pending) reason = Reason::kernel_pending;
     api::BackendState& row = add_row(*task, endpoint, state, reason);
     row.connections = backend.connections;
     row.share = backend.share;
     if (backend.open_connections) row.open_connections = *backend.open_connections;
-    const auto percent = canary_label_of(*task);
+    const auto percent = vip_.canary_percent ? canary_percent_of(*task, *declared_) : std::nullopt;
     if (percent > 0) row.why += ", canary";
     if (backend.host_endpoint) row.why += ", published on " + to_string(*backend.host_endpoint);
     row.last_resort = is_last_resort(backend);
@@ -135,13 +123,13 @@ class BackendRows {
     }
     if (reason == Reason::connection_refused || reason == Reason::connection_timeout) {
       row.why += describe_connection_failure(reason);
-    } else if (state == "standby") {
+    } else if (is_idle && !backend.pending && backend.stands_by) {
       const bool is_reserve = percent ? *percent == 0 : vip_.canary_percent == kMaxCanaryPercent;
       row.why += is_reserve ? ", but a canary label gives all connections to the other app"
                             : ", but the locality policy prefers closer backends";
     } else if (backend.pending) {
-      row.why += row.takes_connections() ? ", removal from the kernel pending"
-                                         : ", not programmed into the kernel yet";
+      row.why += backend.weight > 0 ? ", removal from the kernel pending"
+                                    : ", not programmed into the kernel yet";
     } else if (backend.starts) {
       row.why += ", in slow start";
     }
@@ -151,7 +139,7 @@ class BackendRows {
     const Reason reason = node_.reason_of(task);
     if (is_static_ && !is_static_backend(task)) {
       add_row(task, endpoint, "out", Reason::vip_shadowed).why =
-          "a static VIP ([[vip]]) has this name, so tasks cannot use it";
+          condition_text(Reason::vip_shadowed);
     } else if (reason != Reason::ok) {
       add_row(task, endpoint, "out", reason);
     } else {
@@ -163,16 +151,11 @@ class BackendRows {
   const lb::Balancer::VipStatus& vip_;
   const NodeFindings& node_;
   std::string label_;
-  bool is_static_;
+  const VipLabel* declared_ = nullptr;  // by any of the tasks
+  bool is_static_ = false;
   std::map<Endpoint, const Task*> unmatched_;
-  std::vector<api::BackendState> rows_;
+  Rows rows_;
 };
-
-/// Returns the policy in label syntax.
-std::string describe_balancing(const api::Vip& vip) {
-  if (vip.affinity_seconds == 0) return vip.policy;
-  return vip.policy + ", affinity=" + std::to_string(vip.affinity_seconds) + 's';
-}
 
 }  // namespace
 
@@ -184,8 +167,20 @@ Reason NodeFindings::reason_of(const Task& task) const {
 }
 
 std::string NodeFindings::condition_of(const Task& task) const {
-  const auto result = check_results.find(key_of(task));
-  return describe_condition(task, result == check_results.end() ? "" : result->second);
+  const Reason reason = task_reason(task);
+  if (reason == Reason::superseded) return "superseded by a newer instance (MUSTER_SINGLE)";
+  if (reason == Reason::replaced) return "unreachable from Mesos, and replaced by another task";
+  if (reason == Reason::drained) return "drained by an operator (undo: muster undrain)";
+  if (reason == Reason::agent_unreachable) return "Mesos reports its agent as unreachable";
+  if (reason == Reason::host_down) return "host down";
+  if (reason == Reason::stopping) return "being killed";
+  if (reason == Reason::starting) return std::string{to_string(task.state)};
+  const auto check = check_results.find(key_of(task));
+  if (check != check_results.end() && !check->second.empty()) return "running, " + check->second;
+  const Health health = health_of(task);
+  if (health == Health::pending) return "running, first health check pending";
+  if (health == Health::unchecked) return "running, no health check";
+  return "running, " + std::string{to_string(health)};
 }
 
 Reason NodeFindings::probe_reason(const Endpoint& endpoint) const {
@@ -195,37 +190,35 @@ Reason NodeFindings::probe_reason(const Endpoint& endpoint) const {
                                                : Reason::connection_timeout;
 }
 
-void NodeFindings::add_inspection(const std::string& endpoint, api::Diagnosis& status) const {
-  const Reason reason = parse_reason(status.reason);
-  if (endpoint != inspected_endpoint || inspection.cause.empty() ||
-      (reason != Reason::connection_refused && reason != Reason::connection_timeout)) {
+void NodeFindings::add_inspection(const std::string& endpoint, AppFinding& finding) const {
+  if (endpoint != inspected_endpoint || inspection.cause.empty()) return;
+  if (finding.reason != Reason::connection_refused && finding.reason != Reason::connection_timeout)
     return;
-  }
-  status.cause += "; " + inspection.cause;
-  status.next_step = inspection.next_step;
+  finding.cause += "; " + inspection.cause;
+  finding.next_step = inspection.next_step;
 }
 
-api::VipReport diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& tasks,
-                            const NodeFindings& node) {
-  const api::Vip listed = describe_vip({vip.name,
-                                        vip.vip,
-                                        {},
-                                        0,
-                                        vip.quarantined,
-                                        vip.policy,
-                                        vip.affinity_seconds,
-                                        vip.canary_percent,
-                                        vip.is_split,
-                                        vip.policy_note});
+const char* describe_connection_failure(Reason reason) noexcept {
+  if (reason == Reason::connection_refused) return ", but its port refuses connections";
+  return reason == Reason::connection_timeout ? ", but connections from this node time out" : "";
+}
+
+VipDiagnosis diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& tasks,
+                          const NodeFindings& node) {
+  lb::Balancer::VipStatus without_backends = vip;
+  without_backends.backends.clear();
+  const api::Vip listed = describe_vip(without_backends);
   api::VipReport report{.vip = listed.vip,
                         .protocol = listed.protocol,
                         .address = listed.address,
                         .quarantined = vip.quarantined,
-                        .policy = describe_balancing(listed),
-                        .backends = BackendRows{vip, tasks, node}.take(),
+                        .policy = listed.policy,
                         .label = vip_label(vip),
                         .canary_percent = listed.canary_percent,
                         .policy_note = listed.policy_note};
+  if (listed.affinity_seconds > 0) {  // in label syntax
+    report.policy += ", affinity=" + std::to_string(listed.affinity_seconds) + 's';
+  }
   std::set<std::string> apps;
   for (const auto& task : tasks) {
     if (!is_static_backend(*task)) apps.insert(app_id_of(*task));
@@ -233,25 +226,26 @@ api::VipReport diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& 
   }
   report.apps.assign(apps.begin(), apps.end());
   InstanceTally tally;
-  for (const api::BackendState& row : report.backends) {
-    const Reason reason = parse_reason(row.reason);
+  std::vector<Reason> reasons;
+  for (auto& [reason, backend] : BackendRows{vip, tasks, node}.take()) {
+    api::BackendState& row = report.backends.emplace_back(std::move(backend));
+    row.reason = to_string(reason);
+    reasons.push_back(reason);
     if (reason == Reason::vip_shadowed) continue;  // the static VIP itself works
     tally.add(reason, row.endpoint.empty() ? "on " + row.agent : row.endpoint,
               may_still_work(reason) && row.takes_connections());
   }
-  report.usable = tally.usable();
-  report.total = tally.total();
-  report.status = vip.quarantined ? diagnosis(Severity::failed, Reason::kernel_rejected,
-                                              "the kernel rejected this VIP")
-                                  : tally.verdict("backend");
-  for (const api::BackendState& row : report.backends) {
-    node.add_inspection(row.endpoint, report.status);
+  report.usable = tally.usable;
+  report.total = tally.total;
+  AppFinding verdict = tally.verdict("backend");
+  if (vip.quarantined)
+    verdict = {Severity::failed, Reason::kernel_rejected, "the kernel rejected this VIP"};
+  for (const api::BackendState& row : report.backends) node.add_inspection(row.endpoint, verdict);
+  if (!node.problems.empty() && node.problems.front().severity >= verdict.severity) {
+    verdict = node.problems.front();
   }
-  if (!node.problems.empty() &&
-      (node.problems.front().has_failed() || !report.status.has_failed())) {
-    report.status = node.problems.front();
-  }
-  return report;
+  report.status = to_api(verdict);
+  return {std::move(verdict), std::move(reasons), std::move(report)};
 }
 
 }  // namespace muster::daemon

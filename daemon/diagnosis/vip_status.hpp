@@ -1,29 +1,25 @@
 #pragma once
 
 #include <map>
-#include <memory>
 #include <set>
-#include <span>
 #include <string>
 #include <vector>
 
 #include "api/diagnosis.hpp"
 #include "base/probe_schedule.hpp"
-#include "daemon/diagnosis/reasons.hpp"
+#include "daemon/apps/findings.hpp"
 #include "lb/io/balancer.hpp"
 
 // The status of a VIP and of its backends, as pure functions.
 namespace muster::daemon {
 
-using TaskList = std::vector<std::shared_ptr<const Task>>;
 using ProbeResults = std::map<Endpoint, ProbeResult>;
 
 /// The findings that apply to all VIPs and apps of one request.
 struct NodeFindings {
   std::map<TaskKey, std::string> check_results = {};  // the scheduler's failed health checks
   ProbeResults probes = {};
-  /// The node's problems that affect VIPs, with the problem's kind as the reason.
-  std::vector<api::Diagnosis> problems = {};
+  FindingList problems = {};  // those of the node that affect VIPs
   /// One endpoint, and the cause and next step of any fault that its own host has found.
   std::string inspected_endpoint = {};
   Protocol inspected_protocol = Protocol::tcp;
@@ -35,12 +31,21 @@ struct NodeFindings {
   std::string condition_of(const Task& task) const;
   /// Returns Reason::ok also if the endpoint was not probed.
   Reason probe_reason(const Endpoint& endpoint) const;
-  /// Adds the inspection's result to a status that is about failed connections to `endpoint`.
-  void add_inspection(const std::string& endpoint, api::Diagnosis& status) const;
+  /// Adds the inspection's result to a finding that is about failed connections to `endpoint`.
+  void add_inspection(const std::string& endpoint, AppFinding& finding) const;
 };
 
+/// Returns the end of a sentence that starts with the task's condition, such as ", but its port
+/// refuses connections". Returns an empty string unless the reason is a failed connection.
+const char* describe_connection_failure(Reason reason) noexcept;
+
+struct VipDiagnosis {
+  AppFinding verdict;
+  std::vector<Reason> reasons;  // one for each backend in `report`
+  api::VipReport report;
+};
 /// `tasks` are the tasks that declare the VIP.
-api::VipReport diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& tasks,
-                            const NodeFindings& node);
+VipDiagnosis diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& tasks,
+                          const NodeFindings& node);
 
 }  // namespace muster::daemon

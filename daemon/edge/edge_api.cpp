@@ -7,7 +7,7 @@
 #include "api/edge.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
-#include "daemon/diagnosis/reasons.hpp"
+#include "daemon/apps/findings.hpp"
 #include "daemon/diagnosis/route_status.hpp"
 #include "daemon/edge/edge_certificates.hpp"
 #include "edge/core/domains.hpp"
@@ -316,9 +316,9 @@ api::EdgeApp diagnose_port(const edge::Edge& edge, const cluster::Table& view,
   return described;
 }
 
-api::Diagnosis diagnose_ingress_label(const edge::LabelProblem& problem, bool has_route) {
-  return diagnosis(problem.hosts.empty() && has_route ? Severity::degraded : Severity::failed,
-                   Reason::label_invalid, problem.label + ' ' + problem.what);
+AppFinding diagnose_ingress_label(const edge::LabelProblem& problem, bool has_route) {
+  return {problem.hosts.empty() && has_route ? Severity::degraded : Severity::failed,
+          Reason::label_invalid, problem.label + ' ' + problem.what};
 }
 
 bool has_open_route(const edge::Edge& edge, const std::string& app) {
@@ -434,7 +434,7 @@ void describe_app_routes(const edge::Edge& edge, const edge::CertificateWatch& c
   if (problems == edge.apps().problems().end()) return;
   for (const edge::LabelProblem& problem : problems->second) {
     if (problem.label == "HAPROXY_GROUP") continue;  // diagnose_app() knows all nodes' groups
-    part.labels.push_back(diagnose_ingress_label(problem, !part.routes.empty()));
+    part.labels.push_back(to_api(diagnose_ingress_label(problem, !part.routes.empty())));
   }
 }
 
@@ -470,14 +470,14 @@ AppFactList find_unserved_routes(const edge::Edge& edge, const edge::Certificate
         std::ranges::binary_search(context.shadowed, port.app, {}, &api::ShadowedRoute::app);
     if (!is_suspect || facts.size() == kMaxRoutes) continue;
     const api::EdgeApp route = diagnose_port(edge, view, context, port, served);
-    const Reason reason = parse_reason(route.status.reason);
+    const AppFinding finding = from_api(route.status);
+    const Reason reason = finding.reason;
     const bool is_unserved = reason == Reason::edge || reason == Reason::policy_denied ||
                              reason == Reason::route_rejected || reason == Reason::route_shadowed;
     const bool is_unreachable = bypassed.contains(port) && (reason == Reason::connection_refused ||
                                                             reason == Reason::connection_timeout);
     if (!(is_unserved || is_unreachable) || route.routes.empty()) continue;
-    facts.push_back(
-        unserved_fact(app_of_port(port, served, view), route.status, route.routes.front()));
+    facts.push_back(unserved_fact(app_of_port(port, served, view), finding, route.routes.front()));
     facts.back().is_partial |=
         reason == Reason::route_shadowed;  // the other app serves the clients
     // Marathon gives each port a service port, whether or not clients use it.

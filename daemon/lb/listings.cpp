@@ -7,7 +7,7 @@
 #include "base/marathon_id.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
-#include "daemon/diagnosis/reasons.hpp"
+#include "daemon/apps/findings.hpp"
 #include "daemon/http/responses.hpp"
 
 namespace muster::daemon {

@@ -85,7 +85,7 @@ void VipFeed::serialize_row(Row& row) {
   for (const auto& stored : row.owners.tasks) {
     tasks.push_back(std::make_shared<const Task>(stored->task()));
   }
-  const api::VipReport report = diagnose_vip(row.vip, tasks, {});
+  const api::VipReport report = diagnose_vip(row.vip, tasks, {}).report;
   // Most VIPs are healthy, so their rows omit the keys that would only say so.
   if (!report.status.is_ok()) {
     text.emplace("state", report.status.state);

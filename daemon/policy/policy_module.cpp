@@ -303,8 +303,9 @@ AppFactList PolicyModule::closed_tasks() const {
       facts.push_back({.app = app_id_of(*task),
                        .kind = FactKind::unserved,
                        .target = task->id.str(),
-                       .detail = closed->cause + "; " + closed->fix,
-                       .reason = Reason::container_closed});
+                       .detail = closed->cause,
+                       .reason = Reason::container_closed,
+                       .next_step = closed->fix});
     }
   }
   return facts;

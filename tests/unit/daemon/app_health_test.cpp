@@ -77,7 +77,8 @@ struct WebApp {
     apply(second, {changed(instance(number), instance(number, Health::unhealthy))});
     apply(second, {removed(instance(number, Health::unhealthy))});
   }
-  api::AppHealth health(int second) {
+  api::AppHealth health(int second) { return to_api(assess(second)); }
+  AppRecord assess(int second) {
     facts.expire(time_at(second));
     for (const AppFact& fact : facts.list()) tracker.observe(fact, time_at(second));
     return assess_app(tracker.apps().at("/web"), facts.list(),
@@ -87,9 +88,7 @@ struct WebApp {
     const api::Diagnosis status = health(second).status;
     return status.state + ' ' + status.reason;
   }
-  bool has_outage(int second) {
-    return has_vip_outage(tracker.apps().at("/web"), health(second), time_at(second));
-  }
+  bool has_outage(int second) { return has_vip_outage(tracker.apps().at("/web"), assess(second)); }
 
   AppTracker tracker;
   LocalAppFacts facts;
@@ -456,6 +455,27 @@ TEST_CASE_FIXTURE(WebApp, "closed containers degrade an app, and then fail it") 
   CHECK(state(10) == "failed container_closed");
 }
 
+TEST_CASE_FIXTURE(WebApp, "a record lists all findings, the most serious first") {
+  apply(0, {added(instance(1)), added(instance(2, Health::unhealthy))});
+  for (const int second : {100, 105, 110}) requests(second, 20, 20);
+  const AppRecord record = assess(110);
+  REQUIRE(record.findings.size() == 2);
+  CHECK(record.verdict().reason == Reason::route_errors);
+  CHECK(record.verdict().subject == "route example.org on 10.0.0.9");
+  CHECK(record.verdict().start == time_at(100));
+  CHECK(record.findings[1].reason == Reason::unhealthy);
+  CHECK(record.impaired.at(Reason::unhealthy) == 1);
+}
+
+TEST_CASE("nodes exchange the cause and the fix of a closed container in one field") {
+  const api::AppFact sent{
+      .app = "/web", .kind = "unserved", .detail = "a; b; fix", .reason = "container_closed"};
+  const AppFact fact = from_api(sent, {}).value();
+  CHECK(fact.detail == "a; b");
+  CHECK(fact.next_step == "fix");
+  CHECK(to_api(fact, {}).detail == sent.detail);
+}
+
 TEST_CASE("a fact of version 0.5.0 gets its reason and its severity") {
   CHECK(from_api({"/web", "backends", "n", "", "", "refused"}, {})->reason ==
         Reason::connection_refused);
@@ -466,11 +486,11 @@ TEST_CASE("a fact of version 0.5.0 gets its reason and its severity") {
 TEST_CASE_FIXTURE(WebApp, "a route is a problem of its edge node until the app is suspended") {
   apply(0, {added(instance(1))});
   for (const int second : {90, 95, 100}) requests(second, 20, 20);
-  CHECK(find_failed_routes({{"/web", health(100)}}, "10.0.0.9").size() == 1);
-  CHECK(find_failed_routes({{"/web", health(100)}}, "10.0.0.8").empty());
+  CHECK(find_failed_routes({{"/web", assess(100)}}, "10.0.0.9").size() == 1);
+  CHECK(find_failed_routes({{"/web", assess(100)}}, "10.0.0.8").empty());
   apply(101, {removed(instance(1))});
   scale(101, 0);
-  CHECK(find_failed_routes({{"/web", health(102)}}, "10.0.0.9").empty());
+  CHECK(find_failed_routes({{"/web", assess(102)}}, "10.0.0.9").empty());
 }
 
 TEST_CASE_FIXTURE(WebApp, "an app fails while all its backends keep refusing connections") {
@@ -613,9 +633,7 @@ TEST_CASE_FIXTURE(WebApp,
 
 TEST_CASE("harmless mistakes and the faults of an edge node have no fault series") {
   const auto has_series = [](Severity severity, Reason reason) {
-    api::AppHealth health;
-    health.status = diagnosis(severity, reason, "");
-    health.since_seconds = 60;
+    const AppRecord health{.findings = {{severity, reason}}};
     AppMetrics metrics;
     metrics.update({{"/web", health}}, "n", {}, 0);
     return !metrics.Collect().at(2).metric.empty();
@@ -654,8 +672,9 @@ TEST_CASE("the problem of an empty VIP has the age of the outage") {
 }
 
 TEST_CASE("an app has a limited number of series, with only this node's refusals") {
-  api::AppHealth health{.facts = {{"/web", "refused", "other", "remote"}}};
-  for (int i = 0; i < 50; ++i) health.facts.push_back({"/web", "refused", "n", std::to_string(i)});
+  AppRecord health{.facts = {{"/web", FactKind::refused, "other", "remote"}}};
+  for (int i = 0; i < 50; ++i)
+    health.facts.push_back({"/web", FactKind::refused, "n", std::to_string(i)});
   AppMetrics metrics;
   metrics.update({{"/web", health}}, "n", {}, 0);
   const auto refusals = metrics.Collect().at(3).metric;

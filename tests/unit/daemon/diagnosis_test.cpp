@@ -7,6 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "base/external_vip.hpp"
+#include "daemon/apps/label_faults.hpp"
 #include "daemon/diagnosis/app_status.hpp"
 #include "daemon/diagnosis/port_inspection.hpp"
 #include "daemon/diagnosis/route_status.hpp"
@@ -40,6 +41,10 @@ VipStatus::B serving(int host) {
   return {.endpoint = at("10.0.0." + std::to_string(host) + ":80"), .weight = 1};
 }
 
+api::VipReport vip_report(const VipStatus& vip, const TaskList& tasks, const NodeFindings& node) {
+  return diagnose_vip(vip, tasks, node).report;
+}
+
 std::string verdict_of(const api::Diagnosis& diagnosis) {
   return diagnosis.state + ' ' + diagnosis.reason;
 }
@@ -48,10 +53,18 @@ TEST_CASE("every reason has a distinct code and a next step") {
   for (auto i = 1; i <= static_cast<int>(kLastReason); ++i) {
     const auto reason = static_cast<Reason>(i);
     CHECK(parse_reason(to_string(reason)) == reason);
-    CHECK_FALSE(diagnosis(Severity::failed, reason, "").next_step.empty());
+    CHECK_FALSE(to_api(AppFinding{Severity::failed, reason}).next_step.empty());
   }
   CHECK(to_string(Reason::kernel_pending) == "kernel_pending");
   CHECK(to_string(Reason::reload_pending) == "reload_pending");
+}
+
+TEST_CASE("the findings of a later release keep their codes") {
+  const api::Diagnosis first{"failed", "new_code", "cause", "step"};
+  const api::Diagnosis second{"degraded", "newer_code", "cause", "step"};
+  DiagnosisInput input{.id = "/web", .tasks = shared_tasks({web_task(1)})};
+  input.parts.push_back({.labels = {second, first, second}});
+  CHECK(diagnose_app(input).findings == std::vector{first, second});
 }
 
 TEST_CASE("a host explains why connections to its port fail") {
@@ -87,7 +100,7 @@ TEST_CASE("each backend has a state and a reason") {
                {.endpoint = at("10.0.0.5:80"), .rests = true, .fails = true, .refuses = true},
                {.endpoint = at("10.0.0.6:80"), .stands_by = true},
                {.endpoint = at("10.0.0.99:80"), .weight = 1, .pending = true}});
-  const api::VipReport report = diagnose_vip(vip, shared_tasks(tasks), {});
+  const api::VipReport report = vip_report(vip, shared_tasks(tasks), {});
   std::string lines;
   for (const api::BackendState& row : report.backends) {
     lines += row.state + " [" + row.reason + "]: " + row.why + '\n';
@@ -102,11 +115,9 @@ TEST_CASE("a last resort fails the VIP unless only its Mesos agent is unreachabl
   only.host_down = true;
   VipStatus vip = web_vip({serving(1)});
   vip.backends[0].host_down = true;
-  const auto verdict = [&] {
-    return verdict_of(diagnose_vip(vip, shared_tasks({only}), {}).status);
-  };
+  const auto verdict = [&] { return verdict_of(vip_report(vip, shared_tasks({only}), {}).status); };
   CHECK(verdict() == "failed host_down");
-  CHECK(diagnose_vip(vip, shared_tasks({only}), {}).backends.at(0).last_resort);
+  CHECK(vip_report(vip, shared_tasks({only}), {}).backends.at(0).last_resort);
   only.agent_unreachable = true;
   CHECK(verdict() == "degraded agent_unreachable");
   vip.backends[0].fails = true;
@@ -117,19 +128,18 @@ TEST_CASE("a probe overrides the load balancer's last result") {
   VipStatus vip = web_vip({serving(1)});
   NodeFindings node{.probes = {{at("10.0.0.1:80"), ProbeResult::refused}}};
   const TaskList tasks = shared_tasks({web_task(1)});
-  CHECK(verdict_of(diagnose_vip(vip, tasks, node).status) == "failed connection_refused");
-  CHECK_FALSE(*diagnose_vip(vip, tasks, node).backends.at(0).probe_passed);
+  CHECK(verdict_of(vip_report(vip, tasks, node).status) == "failed connection_refused");
+  CHECK_FALSE(*vip_report(vip, tasks, node).backends.at(0).probe_passed);
   vip.backends[0].fails = true;
   node.probes.begin()->second = ProbeResult::accepted;
-  CHECK(diagnose_vip(vip, tasks, node).status.is_ok());
-  CHECK(*diagnose_vip(vip, tasks, node).backends.at(0).probe_passed);
+  CHECK(vip_report(vip, tasks, node).status.is_ok());
+  CHECK(*vip_report(vip, tasks, node).backends.at(0).probe_passed);
 }
 
 TEST_CASE("a replaced task does not degrade its VIP") {
   Task replaced = web_task(2);
   replaced.exclusion = Exclusion::replaced;
-  const auto report =
-      diagnose_vip(web_vip({serving(1)}), shared_tasks({web_task(1), replaced}), {});
+  const auto report = vip_report(web_vip({serving(1)}), shared_tasks({web_task(1), replaced}), {});
   CHECK(report.status.is_ok());
   CHECK(report.total == 1);
 }
@@ -139,7 +149,7 @@ TEST_CASE("a local container's backend is matched to its task by the published p
   const VipStatus vip =
       web_vip({{.endpoint = at("172.17.0.2:8080"), .weight = 1, .host_endpoint = at("10.0.0.1:80")},
                serving(2)});
-  const auto report = diagnose_vip(vip, shared_tasks({local, web_task(2)}), {});
+  const auto report = vip_report(vip, shared_tasks({local, web_task(2)}), {});
   REQUIRE(report.backends.size() == 2);
   CHECK(report.backends[1].task == "web.1");
   CHECK(report.status.is_ok());
@@ -161,8 +171,8 @@ TEST_CASE("an app reports one fault once, and failures before stale state") {
   DiagnosisInput facts{.id = "/web", .tasks = shared_tasks({web_task(1), sick})};
   facts.vips.push_back({web_vip({serving(1), {.endpoint = at("10.0.0.2:80")}}), facts.tasks});
   CHECK(diagnose_app(facts).findings.size() == 1);
-  facts.node.problems.push_back({"degraded", "state_old", "stale", "wait"});
-  facts.parts.push_back({"10.0.0.1", {.labels = {diagnose_label({"vip_label", "invalid"})}}});
+  facts.node.problems.push_back(from_api({"degraded", "state_old", "stale", "wait"}));
+  facts.parts.push_back({.labels = {to_api(diagnose_label({"vip_label", "invalid"}))}});
   std::vector<std::string> verdicts;
   for (const auto& finding : diagnose_app(facts).findings) verdicts.push_back(verdict_of(finding));
   CHECK(verdicts == std::vector<std::string>{"failed label_invalid", "degraded state_old",
@@ -174,7 +184,7 @@ TEST_CASE("an ingress group that another load balancer may serve is no failure")
     Task exposed = web_task(1);
     exposed.edge_labels = Shared{Labels{{"HAPROXY_GROUP", group}}};
     DiagnosisInput facts{.id = "/web", .tasks = shared_tasks({exposed})};
-    facts.parts.push_back({"10.0.0.1", {.edge_groups = served}});
+    facts.parts.push_back({.edge_groups = served});
     return verdict_of(diagnose_app(facts).status);
   };
   CHECK(verdict("extrenal", {"external"}) == "failed no_edge_group");
@@ -210,7 +220,7 @@ TEST_CASE("a label's value is shown only if its whole name is public") {
 TEST_CASE("a node with outdated state does not blame an app for having no tasks") {
   DiagnosisInput facts{.id = "/web"};
   CHECK(verdict_of(diagnose_app(facts).status) == "failed no_tasks");
-  facts.node.problems = {{.state = "degraded", .reason = "cut_off"}};
+  facts.node.problems = {{Severity::degraded, Reason::cut_off}};
   const api::App app = diagnose_app(facts);
   CHECK(verdict_of(app.status) == "failed cut_off");
   CHECK(app.findings.size() == 1);
@@ -225,8 +235,8 @@ TEST_CASE("a denial that several nodes report is listed once") {
     return row;
   };
   DiagnosisInput facts{.id = "/web", .tasks = shared_tasks({web_task(1)})};
-  facts.parts.push_back({"10.0.0.1", {.denied = {denial(80, 9), denial(81, 7)}}});
-  facts.parts.push_back({"10.0.0.2", {.denied = {denial(80, 5)}}});
+  facts.parts.push_back({.denied = {denial(80, 9), denial(81, 7)}});
+  facts.parts.push_back({.denied = {denial(80, 5)}});
   const api::App app = diagnose_app(facts);
   REQUIRE(app.denied.size() == 2);
   CHECK(app.denied[0].port == 80);
@@ -257,7 +267,7 @@ TEST_CASE("a VIP distinguishes a canceled readiness check from a pending one") {
   Task unready = web_task(2);
   unready.health_by_marathon = Health::pending;
   const auto reason = [&](const NodeFindings& node) {
-    return diagnose_vip(web_vip({serving(1)}), shared_tasks({web_task(1), unready}), node)
+    return vip_report(web_vip({serving(1)}), shared_tasks({web_task(1), unready}), node)
         .status.reason;
   };
   CHECK(reason({}) == "health_pending");

@@ -39,7 +39,7 @@ class Node {
     balancer_.apply(delta);
     for (const auto& vip : balancer_.vips()) {
       vips_.push_back(describe_vip(vip));
-      reports_.emplace(vips_.back().address, diagnose_vip(vip, tasks_, {}));
+      reports_.emplace(vips_.back().address, diagnose_vip(vip, tasks_, {}).report);
     }
   }
 

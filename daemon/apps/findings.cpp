@@ -1,4 +1,4 @@
-#include "daemon/diagnosis/reasons.hpp"
+#include "daemon/apps/findings.hpp"
 
 #include <algorithm>
 #include <array>
@@ -11,15 +11,20 @@ namespace {
 
 constexpr std::size_t kMaxNamedInstances = 3;
 
-struct ReasonText {
+/// In the order of Severity.
+constexpr std::array<std::string_view, 4> kStateNames{"ok", "inactive", "degraded", "failed"};
+
+struct ReasonTraits {
   std::string_view code;
   ReasonGroup group;
   std::string_view condition;  // of an instance
   std::string_view next_step;
+  /// A mistake in the labels of an app that still serves may cost no traffic.
+  Severity alerts_from = Severity::degraded;
 };
 
 /// In the order of Reason.
-constexpr std::array<ReasonText, static_cast<std::size_t>(kLastReason) + 1> kReasonTexts{{
+constexpr std::array<ReasonTraits, static_cast<std::size_t>(kLastReason) + 1> kReasons{{
     {"ok", ReasonGroup::other, "", ""},
     {"host_down", ReasonGroup::task_fault, "the host is down",
      "Start the host or restore its network connection; `muster members` lists all nodes"},
@@ -67,30 +72,32 @@ constexpr std::array<ReasonText, static_cast<std::size_t>(kLastReason) + 1> kRea
     {"instances_missing", ReasonGroup::missing_tasks, "",
      "Check in the scheduler why it does not launch the tasks"},
     {"suspended", ReasonGroup::other, "", "Scale the app up"},
-    {"label_invalid", ReasonGroup::label, "", "Correct the label and redeploy the app"},
-    {"label_misspelled", ReasonGroup::label, "", "Correct the label's name and redeploy the app"},
+    {"label_invalid", ReasonGroup::label, "", "Correct the label and redeploy the app",
+     Severity::failed},
+    {"label_misspelled", ReasonGroup::label, "", "Correct the label's name and redeploy the app",
+     Severity::failed},
     {"label_warning", ReasonGroup::label, "",
-     "If this is not intended, change the label and redeploy the app"},
+     "If this is not intended, change the label and redeploy the app", Severity::failed},
     {"policy_denied", ReasonGroup::other, "",
      "If the caller is legitimate, add its group to the target's MUSTER_ALLOW; `muster policy "
      "suggest APP` prints the entries. If the caller is Marathon's health check, add its address "
-     "to "
-     "policy.always"},
+     "to policy.always"},
     {"container_closed", ReasonGroup::other, "", "Run `muster policy` on the task's node"},
     {"vip_removed", ReasonGroup::other, "",
      "Restore the app's VIP label, or move the callers to its current VIP"},
     {"vip_rejected", ReasonGroup::other, "",
-     "Use a named VIP, or an address that the cluster does not use"},
+     "Use a named VIP, or an address that the cluster does not use", Severity::failed},
     {"kernel_rejected", ReasonGroup::other, "", "Read the reason in `journalctl -u muster`"},
     {"lb_disabled", ReasonGroup::other, "",
      "See the lb line of `muster status`, or use another node"},
     {"no_edge_group", ReasonGroup::other, "",
-     "Set the app's HAPROXY_GROUP to one of the groups in edge.groups"},
+     "Set the app's HAPROXY_GROUP to one of the groups in edge.groups", Severity::failed},
     {"route_shadowed", ReasonGroup::route, "",
      "Give the apps different hosts, paths or ports, or raise this app's "
-     "HAPROXY_0_BACKEND_WEIGHT"},
+     "HAPROXY_0_BACKEND_WEIGHT",
+     Severity::failed},
     {"route_rejected", ReasonGroup::route, "",
-     "Correct the app's labels; `muster edge` on an edge node has details"},
+     "Correct the app's labels; `muster edge` on an edge node has details", Severity::failed},
     {"route_errors", ReasonGroup::route, "",
      "Run `muster trace URL` on the edge node, which tests each instance"},
     {"reload_pending", ReasonGroup::route, "",
@@ -100,36 +107,58 @@ constexpr std::array<ReasonText, static_cast<std::size_t>(kLastReason) + 1> kRea
      "Restore this node's network connection; see `muster status`"},
 }};
 
-const ReasonText& text_of(Reason reason) noexcept {
-  return kReasonTexts[static_cast<std::size_t>(reason)];
+const ReasonTraits& traits_of(Reason reason) noexcept {
+  return kReasons[static_cast<std::size_t>(reason)];
 }
 
 }  // namespace
 
 std::string_view to_string(Reason reason) noexcept {
-  return text_of(reason).code;
+  return traits_of(reason).code;
 }
 
 Reason parse_reason(std::string_view code) noexcept {
-  const auto found = std::ranges::find(kReasonTexts, code, &ReasonText::code);
-  if (found == kReasonTexts.end()) return Reason::ok;
-  return static_cast<Reason>(found - kReasonTexts.begin());
+  const auto found = std::ranges::find(kReasons, code, &ReasonTraits::code);
+  if (found == kReasons.end()) return Reason::ok;
+  return static_cast<Reason>(found - kReasons.begin());
 }
 
 ReasonGroup group_of(Reason reason) noexcept {
-  return text_of(reason).group;
+  return traits_of(reason).group;
 }
 
 std::string_view condition_text(Reason reason) noexcept {
-  return text_of(reason).condition;
+  return traits_of(reason).condition;
 }
 
-api::Diagnosis diagnosis(Severity severity, Reason reason, std::string cause) {
-  constexpr std::array kStates{"inactive", "degraded", "failed"};
-  return {.state = kStates[static_cast<std::size_t>(severity)],
-          .reason = std::string{to_string(reason)},
-          .cause = std::move(cause),
-          .next_step = std::string{text_of(reason).next_step}};
+bool AppFinding::needs_alert() const noexcept {
+  // An edge node has its own alerts.
+  return reason != Reason::edge && severity >= traits_of(reason).alerts_from;
+}
+
+api::Diagnosis to_api(const AppFinding& finding) {
+  const ReasonTraits& traits = traits_of(finding.reason);
+  return {
+      .state = std::string{kStateNames.at(static_cast<std::size_t>(finding.severity))},
+      .reason = std::string{finding.other_code.empty() ? traits.code : finding.other_code},
+      .cause = finding.text(),
+      .next_step = std::string{finding.next_step.empty() ? traits.next_step : finding.next_step}};
+}
+
+AppFinding from_api(const api::Diagnosis& diagnosis) {
+  AppFinding finding{Severity::inactive, parse_reason(diagnosis.reason), diagnosis.cause,
+                     diagnosis.next_step};
+  const auto state = std::ranges::find(kStateNames, diagnosis.state);
+  if (state != kStateNames.end())
+    finding.severity = static_cast<Severity>(state - kStateNames.begin());
+  if (to_string(finding.reason) != diagnosis.reason) finding.other_code = diagnosis.reason;
+  return finding;
+}
+
+void insert_finding(AppFinding finding, FindingList& findings) {
+  const auto position =
+      std::ranges::upper_bound(findings, finding.severity, std::greater{}, &AppFinding::severity);
+  findings.insert(position, std::move(finding));
 }
 
 Reason task_reason(const Task& task) noexcept {
@@ -150,55 +179,30 @@ bool may_still_work(Reason reason) noexcept {
          reason == Reason::readiness_canceled || reason == Reason::stopping;
 }
 
-std::string describe_condition(const Task& task, const std::string& check_result) {
-  const Reason reason = task_reason(task);
-  if (reason == Reason::superseded) return "superseded by a newer instance (MUSTER_SINGLE)";
-  if (reason == Reason::replaced) return "unreachable from Mesos, and replaced by another task";
-  if (reason == Reason::drained) return "drained by an operator (undo: muster undrain)";
-  if (reason == Reason::agent_unreachable) return "Mesos reports its agent as unreachable";
-  if (reason == Reason::host_down) return "host down";
-  if (reason == Reason::stopping) return "being killed";
-  if (reason == Reason::starting) return std::string{to_string(task.state)};
-  if (!check_result.empty()) return "running, " + check_result;
-  const Health health = health_of(task);
-  if (health == Health::pending) return "running, first health check pending";
-  if (health == Health::unchecked) return "running, no health check";
-  return "running, " + std::string{to_string(health)};
-}
-
-const char* describe_connection_failure(Reason reason) noexcept {
-  if (reason == Reason::connection_refused) return ", but its port refuses connections";
-  return reason == Reason::connection_timeout ? ", but connections from this node time out" : "";
-}
-
 void InstanceTally::add(Reason reason, const std::string& name, bool may_serve) {
   const bool is_obsolete = reason == Reason::replaced || reason == Reason::superseded;
-  if (!is_obsolete) ++total_;
-  may_serve_ = may_serve_ || may_serve;
+  if (!is_obsolete) ++total;
+  has_last_resort = has_last_resort || may_serve;
   if (reason == Reason::ok) {
-    ++usable_;
+    ++usable;
   } else {
-    unusable_[reason].push_back(name);
+    unusable[reason].push_back(name);
   }
 }
 
-api::Diagnosis InstanceTally::verdict(const std::string& noun) const {
-  if (usable_ > 0 && usable_ == total_) return {};
-  if (unusable_.empty()) {
-    return diagnosis(Severity::failed, Reason::no_tasks, "no task is running");
-  }
-  const auto causes = join(unusable_, "; ", [](const auto& entry) {
-    return std::string{text_of(entry.first).condition} + " (" +
+AppFinding InstanceTally::verdict(const std::string& noun) const {
+  if (usable > 0 && usable == total) return {};
+  if (unusable.empty()) return {Severity::failed, Reason::no_tasks, "no task is running"};
+  const auto causes = join(unusable, "; ", [](const auto& entry) {
+    return std::string{traits_of(entry.first).condition} + " (" +
            some_of(entry.second, kMaxNamedInstances) + ')';
   });
-  const bool serves = usable_ > 0 || may_serve_;
-  const std::string summary = usable_ > 0
-                                  ? std::to_string(usable_) + " of " + plural(total_, noun) +
-                                        (usable_ == 1 ? " is" : " are") + " usable"
-                              : may_serve_ ? "only a last resort is left"
-                                           : "no " + noun + " is usable";
-  return diagnosis(serves ? Severity::degraded : Severity::failed, unusable_.begin()->first,
-                   summary + ": " + causes);
+  const std::string summary = usable > 0 ? std::to_string(usable) + " of " + plural(total, noun) +
+                                               (usable == 1 ? " is" : " are") + " usable"
+                              : has_last_resort ? "only a last resort is left"
+                                                : "no " + noun + " is usable";
+  return {severity_of(usable > 0 || has_last_resort), unusable.begin()->first,
+          summary + ": " + causes};
 }
 
 }  // namespace muster::daemon

@@ -2,15 +2,19 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "api/diagnosis.hpp"
 #include "base/task.hpp"
+#include "base/time.hpp"
 
-// The reason codes. All commands, the API and the status page explain a fault with one of them.
+// Findings and their reasons. Every verdict is made of these types, and becomes JSON last.
 namespace muster::daemon {
+
+using TaskList = std::vector<std::shared_ptr<const Task>>;
 
 /// If instances fail for several reasons, the first in this order explains the whole.
 enum class Reason : std::uint8_t {
@@ -75,40 +79,56 @@ Reason parse_reason(std::string_view code) noexcept;
 /// Describes an instance that has this reason.
 std::string_view condition_text(Reason reason) noexcept;
 
-enum class Severity : std::uint8_t { inactive, degraded, failed };
+enum class Severity : std::uint8_t { ok, inactive, degraded, failed };
 
-/// Adds the reason's next step to `cause`.
-api::Diagnosis diagnosis(Severity severity, Reason reason, std::string cause);
+/// One reason why an app, or one of its VIPs or routes, does not serve as declared. The default
+/// value means that nothing was found. The texts are only for display.
+struct AppFinding {
+  Severity severity = Severity::ok;
+  Reason reason = Reason::ok;
+  std::string cause = {};
+  std::string next_step = {};   // empty for the reason's usual one
+  std::string subject = {};     // a VIP, a route or an edge node; empty for the whole app
+  TimePoint start = {};         // known only for the faults in an AppRecord
+  std::string other_code = {};  // replaces `reason`: a node's problem, or a later release's code
+
+  bool is_ok() const noexcept { return severity == Severity::ok; }
+  bool is_fault() const noexcept { return severity >= Severity::degraded; }
+  bool has_failed() const noexcept { return severity == Severity::failed; }
+  bool needs_alert() const noexcept;
+  std::string text() const { return subject.empty() ? cause : subject + ": " + cause; }
+  friend bool operator==(const AppFinding&, const AppFinding&) = default;
+};
+
+api::Diagnosis to_api(const AppFinding& finding);
+AppFinding from_api(const api::Diagnosis& diagnosis);
+
+/// The most serious finding comes first, and is the verdict.
+using FindingList = std::vector<AppFinding>;
+/// Inserts the finding after those that are at least as serious.
+void insert_finding(AppFinding finding, FindingList& findings);
+
+constexpr Severity severity_of(bool serves) noexcept {
+  return serves ? Severity::degraded : Severity::failed;
+}
 
 /// Returns why Mesos, gossip or an operator keeps the task out of service, or Reason::ok.
 Reason task_reason(const Task& task) noexcept;
 /// Returns true for the reasons of last resorts that probably serve their clients.
 bool may_still_work(Reason reason) noexcept;
-/// Describes the task's condition. `check_result` is the scheduler's last failed health check.
-std::string describe_condition(const Task& task, const std::string& check_result = {});
-
-/// Returns the end of a sentence that starts with the task's condition, such as ", but its port
-/// refuses connections". Returns an empty string unless the reason is a failed connection.
-const char* describe_connection_failure(Reason reason) noexcept;
 
 /// Sums up the instances behind an app, a VIP or a route.
-class InstanceTally {
- public:
+struct InstanceTally {
   /// `name` identifies the instance in the cause. An instance `may_serve` if it is in use despite
   /// its reason, and nothing shows that it fails.
   void add(Reason reason, const std::string& name, bool may_serve = false);
-
-  std::uint64_t usable() const noexcept { return usable_; }
-  /// Omits the instances that another one has replaced.
-  std::uint64_t total() const noexcept { return total_; }
   /// `noun` is the singular, such as "backend".
-  api::Diagnosis verdict(const std::string& noun) const;
+  AppFinding verdict(const std::string& noun) const;
 
- private:
-  std::map<Reason, std::vector<std::string>> unusable_;
-  std::uint64_t usable_ = 0;
-  std::uint64_t total_ = 0;
-  bool may_serve_ = false;
+  std::map<Reason, std::vector<std::string>> unusable;
+  std::uint64_t usable = 0;
+  std::uint64_t total = 0;  // omits the instances that another one has replaced
+  bool has_last_resort = false;
 };
 
 }  // namespace muster::daemon
