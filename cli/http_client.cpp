@@ -108,6 +108,7 @@ void record(const Completion& completion, HttpProbe& probe) {
   } else if (completion.error) {
     probe.error = completion.error.message();
   }
+  probe.is_refused = completion.error == std::errc::connection_refused;
   probe.milliseconds = completion.milliseconds;
 }
 

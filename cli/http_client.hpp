@@ -35,6 +35,7 @@ struct HttpProbe {
   double milliseconds = 0;
   HttpReply reply = {};
   PeerCertificate certificate = {};  // set after a TLS handshake, even if no response follows
+  bool is_refused = false;
 };
 
 /// Requests the URL from all servers concurrently, in plain HTTP regardless of its scheme.

@@ -39,7 +39,7 @@ constexpr std::uint16_t kDiscardPort = 9;  // closed in almost every container
 void trace_docker_link(const IpAddress& address, const host::DockerBridge& bridge,
                        TraceReport& report) {
   const Probe probe = connect_to({{address, *Port::from(kDiscardPort)}}, kConnectLimit).front();
-  const bool responds = probe.accepted || probe.error.find("refused") != std::string::npos;
+  const bool responds = probe.accepted || probe.is_refused;
   report.check(
       responds, "link",
       (responds ? "a Docker container has the address " : "no Docker container responds at ") +

@@ -74,6 +74,7 @@ std::vector<Probe> connect_to(const std::vector<Endpoint>& targets, Duration lim
   const std::vector<Completion> done = block_on(std::move(dials), limit);
   for (std::size_t i = 0; i < targets.size(); ++i) {
     out[i].accepted = !done[i].error;
+    out[i].is_refused = done[i].error == std::errc::connection_refused;
     out[i].milliseconds = done[i].milliseconds;
     if (done[i].error) out[i].error = done[i].error.message();
   }

@@ -16,6 +16,7 @@ struct Probe {
   double milliseconds = 0;
   std::string error;   // empty: accepted
   std::string source;  // our own address in it
+  bool is_refused = false;
 };
 
 inline constexpr Duration kConnectLimit{3000};  // a SYN and one retransmission

@@ -308,8 +308,7 @@ class UrlTracer {
     };
     const PeerCertificate& certificate = probe.certificate;
     const bool is_placeholder = !certificate.expiry_date.empty() && certificate.hosts.empty();
-    if (match_.route.redirect_to_https &&
-        (is_placeholder || probe.error.find("refused") != std::string::npos)) {
+    if (match_.route.redirect_to_https && (is_placeholder || probe.is_refused)) {
       return report_.add(
           Verdict::bad, "tls",
           app_.app +
