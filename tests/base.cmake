@@ -12,6 +12,7 @@ endif()
 muster_test(http_client_test LABEL unit PARSERS SOURCES unit/base/http_client_test.cpp DEPENDS muster::base::http muster::metrics::gzip)
 
 muster_script_test("layers: includes follow the architecture" LABELS unit COMMAND ../tools/check_layers.py ${PROJECT_SOURCE_DIR})
+muster_pytest("layers: the check rejects a reversed include" unit/base/check_layers_test.py LABELS unit)
 muster_pytest("testkit: the API client fails if the daemon does not respond" e2e/api/testkit_api_test.py)
 muster_pytest("testkit: long waits back off" e2e/api/testkit_waiting_test.py LABELS unit)
 muster_fuzzer(gzip_fuzz muster::base::http)
