@@ -96,6 +96,16 @@ def test_kills_for_failed_health_checks_are_a_crash_loop(cluster, app_id):
     assert "health checks" in health(cluster, 2, app_id)["status"]["cause"]
 
 
+def test_api_shows_public_labels_and_hides_templates(cluster):
+    port = {"port": 0, "labels": {"VIP_0": "/hook:80", "VIP_0_CANARY_PERCENT": "10"}}
+    template = "http-request set-header X-Api-Key s3cret"
+    deploy(cluster, exposed("/hook", HAPROXY_GROUP="internal", HAPROXY_0_PATH="/hook", HAPROXY_0_HTTP_FRONTEND_ACL_WITH_PATH=template) |
+           {"portDefinitions": [port]})
+    trace = wait_until(lambda: "canary percent" in (text := cluster.muster(1, "trace", "/hook").stdout) and text)
+    assert "hook.marathon:80/tcp: 10" in trace and "HAPROXY_0_PATH: /hook" in trace and "ACL_WITH_PATH" in trace
+    assert "s3cret" not in trace + json.dumps(cluster.get(1, "/v1/diagnosis/app?app=/hook"))
+
+
 def test_deleted_app_says_so(cluster):
     wait_for_verdict(cluster, "/taken", "failed", "route_rejected")  # by then, all nodes have Marathon's instance counts
     cluster.dev("remove", "/deleted")
