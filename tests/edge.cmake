@@ -11,6 +11,8 @@ muster_test(edge_io_test LABEL unit
     unit/edge/config_directory_test.cpp unit/edge/isolation_test.cpp unit/edge/scale_test.cpp unit/edge/operator_files_test.cpp
   DEPENDS muster::edge::io)
 
+muster_test(edge_sim_test LABEL sim SOURCES sim/edge_sim_test.cpp DEPENDS muster::edge::core)
+
 muster_fuzzer(edge_labels_fuzz muster::edge::core)
 muster_fuzzer(edge_old_config_fuzz muster::edge::core)
 

@@ -28,7 +28,18 @@ class EmulatedHaproxy {
   /// Runs the commands. They are lost if HAProxy is not running.
   void execute(const std::vector<std::string>& commands) {
     if (mark_.empty()) return;
-    for (const std::string& command : commands) run(command);
+    for (const std::string& command : commands) {
+      INFO("command: ", command);
+      REQUIRE(run(command) == Effect::applied);
+    }
+  }
+
+  /// Runs commands that may have been meant for an earlier process. Like the real HAProxy, it
+  /// applies unsafe ones. Returns false if it has rejected any.
+  bool try_execute(const std::vector<std::string>& commands) {
+    bool accepted = true;
+    for (const std::string& command : commands) accepted &= run(command) != Effect::rejected;
+    return accepted;
   }
 
   /// Returns the state that the runtime API would report.
@@ -52,50 +63,52 @@ class EmulatedHaproxy {
   }
 
  private:
-  void run(const std::string& command) {
+  enum class Effect { applied, unsafe, rejected };
+
+  Effect run(const std::string& command) {
     std::istringstream words{command};
     std::string what;
     std::string of;
     std::string where;
     words >> what >> of >> where;
-    INFO("command: ", command);
-    if (of == "map") {
-      change_map(what, where.substr(where.rfind('/') + 1), words);
-      return;
-    }
+    if (of == "map") return change_map(what, where.substr(where.rfind('/') + 1), words);
     REQUIRE(what + ' ' + of == "set server");
     const std::size_t slash = where.find('/');
-    Slots& slots = state_.backends.at(where.substr(0, slash));
-    Slot& slot = slots.at(std::stoul(where.substr(slash + 2)) - 1);
+    const auto backend = state_.backends.find(where.substr(0, slash));
+    const std::size_t index = std::stoul(where.substr(slash + 2)) - 1;
+    if (backend == state_.backends.end() || index >= backend->second.size())
+      return Effect::rejected;
+    Slot& slot = backend->second[index];
     std::string field;
     std::string value;
     words >> field >> value;
     if (field == "state") {
       REQUIRE((value == "ready" || value == "maint"));
       slot.enabled = value == "ready";
-      REQUIRE((!slot.enabled || slot.endpoint));
       if (!slot.enabled) slot.busy = true;  // until a test clears it
-      return;
+      return slot.enabled && !slot.endpoint ? Effect::unsafe : Effect::applied;
     }
     REQUIRE(field == "addr");
-    REQUIRE(!slot.enabled);
-    REQUIRE(!slot.busy);
     std::string port;
     words >> port >> port;
     slot.endpoint = Endpoint{*IpAddress::parse(value), *Port::parse(port)};
+    return slot.enabled || slot.busy ? Effect::unsafe : Effect::applied;
   }
 
-  void change_map(const std::string& what, const std::string& name, std::istringstream& words) {
+  Effect change_map(const std::string& what, const std::string& name, std::istringstream& words) {
     Map& map = state_.maps.at(name);
     std::string key;
     std::string value;
     words >> key >> value;
-    REQUIRE(map.contains(key) == (what != "add"));
+    // HAProxy accepts a duplicate key, but the first entry wins.
+    if (what == "add" && map.contains(key)) return Effect::unsafe;
+    if (what != "add" && !map.contains(key)) return Effect::rejected;
     if (what == "del") {
       map.erase(key);
     } else {
       map[key] = value;
     }
+    return Effect::applied;
   }
 
   HaproxyState state_;
