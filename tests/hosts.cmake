@@ -10,8 +10,11 @@ muster_pytest("hosts: resolver managers" hosts/resolver_test.py SELECT "${quick_
 muster_pytest("hosts: further resolver managers, images and a bypass" hosts/resolver_test.py
   SELECT "not (${quick_resolver_cases} or setup_of_release)" LABELS long TIMEOUT 1800)
 muster_pytest("hosts: resolver setups of earlier releases" hosts/resolver_test.py SELECT setup_of_release LABELS long TIMEOUT 1800)
-muster_pytest("hosts: no side effects with systemd-resolved" hosts/side_effects_test.py SELECT catch_all TIMEOUT 600)
-muster_pytest("hosts: no side effects with further resolvers" hosts/side_effects_test.py SELECT "not catch_all" LABELS long TIMEOUT 1800)
+set(quick_side_effect_cases "catch_all or manual or (used_address and 0.6.0)")
+muster_pytest("hosts: no side effects with systemd-resolved" hosts/side_effects_test.py SELECT "${quick_side_effect_cases}" TIMEOUT 900)
+muster_pytest("hosts: no side effects with further resolvers" hosts/side_effects_test.py
+  SELECT "not (${quick_side_effect_cases} or test_role)" LABELS long TIMEOUT 1800)
+muster_pytest("hosts: no side effects of the role with Docker" hosts/side_effects_test.py SELECT test_role LABELS long TIMEOUT 3600)
 set(quick_ubuntu_cases "reboot or zones or encrypted or nss_resolve")
 muster_pytest("hosts: Ubuntu's defaults and systemd-resolved" hosts/ubuntu_test.py SELECT "${quick_ubuntu_cases}" TIMEOUT 900)
 muster_pytest("hosts: further setups of systemd-resolved" hosts/ubuntu_test.py SELECT "not (${quick_ubuntu_cases})" LABELS long TIMEOUT 1200)
@@ -21,6 +24,9 @@ muster_pytest("hosts: installation and upgrade from the APT and RPM repositories
 muster_pytest("hosts: the arm64 package in a virtual machine" hosts/arm64_test.py LABELS long TIMEOUT 2400)
 muster_pytest("hosts: BGP with the packaged units of muster and BIRD" hosts/bgp_test.py LABELS long TIMEOUT 900)
 muster_pytest("hosts: the Docker setup and its timer" hosts/docker_setup_test.py LABELS long TIMEOUT 600)
+muster_pytest("hosts: the WireGuard guide survives a reboot" hosts/wireguard_boot_test.py TIMEOUT 600)
+# This test boots no host, but needs the stage's WireGuard packages. The stage kernels runs all of its cases.
+muster_pytest("hosts: WireGuard encrypts the traffic between nodes" e2e/network/wireguard_test.py SELECT "every_path or empty" TIMEOUT 600)
 set(quick_ansible_cases "fresh_hosts or forms_a_cluster or second_run or wrong_password or dnsmasq")
 muster_pytest("hosts: Ansible installs a fleet, and stops at a broken node" hosts/ansible_test.py SELECT "${quick_ansible_cases}" TIMEOUT 1500)
 muster_pytest("hosts: Ansible changes a fleet, rotates keys and upgrades" hosts/ansible_test.py

@@ -20,6 +20,7 @@ set(ipvs "MUSTER_LB_DRIVER=ipvs")
 set(ipvs_iptables "MUSTER_LB_DRIVER=ipvs MUSTER_LB_GUARD=iptables")
 
 muster_pytest("kernels: every feature carries traffic on this machine's kernel" e2e/daemon/every_feature_test.py TIMEOUT 500)
+muster_pytest("kernels: the interface for systemd-resolved on this machine's kernel" e2e/dns/resolved_interface_test.py)
 
 # In CI. Linux 5.10 has the most features as modules.
 muster_vm_test("every feature carries traffic, and missing features are named" debian11 vm
@@ -71,6 +72,7 @@ foreach(kernel ${kernels})
   list(JOIN files " " files)
   muster_vm_test("loopback DNS with a full conntrack table" ${kernel} "vm;long"
     "echo 256 >/proc/sys/net/netfilter/nf_conntrack_max && ${pytest} e2e/dns/dns_conntrack_test.py")
+  muster_vm_test("the interface for systemd-resolved" ${kernel} "vm;long" "${pytest} e2e/dns/resolved_interface_test.py")
   muster_vm_test("damaged kernel objects are repaired" ${kernel} "vm;long"
     "MUSTER_DAMAGES=12 ${pytest} -k 'own_objects or edited or notrack_in_output or drop_in_forward or unreachable_backends' e2e/daemon/damage_test.py")
   muster_vm_test("the firewall evaluator agrees with real packets" ${kernel} "vm;long" "'$<TARGET_FILE:firewall_test>' -nc")
@@ -78,4 +80,7 @@ foreach(kernel ${kernels})
 endforeach()
 foreach(kernel debian12 debian13)
   muster_vm_test("missing features are named" ${kernel} "vm;long" "${pytest} vm/missing_features_test.py")
+endforeach()
+foreach(driver nft ipvs)
+  muster_vm_test("${driver}, encryption with WireGuard" debian12 "vm;long" "MUSTER_LB_DRIVER=${driver} ${pytest} e2e/network/wireguard_test.py")
 endforeach()

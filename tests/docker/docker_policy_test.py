@@ -433,13 +433,14 @@ def test_audit_sees_a_neighbor_at_a_host_port_and_a_reload_denies_it(site):
         engine.restart()
         with site.app(1, "audited", 3) as app:
             def call():
-                return site.verdicts(["docker-other1"], node.address, app.host_port)
+                return connect_tcp(site.callers["docker-other1"].host, node.address, app.host_port, timeout=2)
 
             app.report("audited", "web")
-            wait_until(lambda: call() == [ALLOWED] and re.search(r"MUSTER_ALLOW.*other", node.run(MUSTER, "policy", "suggest", "/audited").stdout),
+            wait_until(lambda: call() == ALLOWED and re.search(r"MUSTER_ALLOW.*other", node.run(MUSTER, "policy", "suggest", "/audited").stdout),
                        "the audit lists the neighbor", interval=0.5)
             site.overlay.reconfigure(node, site_config())
-            wait_until(lambda: call() == [REFUSED], "the neighbor is denied", interval=0.25)
+            wait_until(lambda: call() != ALLOWED, "the neighbor is denied", interval=0.25)  # the reset does not reach a neighbor
+            assert site.verdicts(["docker-web1"], node.address, app.host_port) == [ALLOWED]
     finally:
         site.overlay.reconfigure(node, site_config())
 

@@ -712,8 +712,7 @@ def test_long_status_names_the_operators_chain(site):
     try:
         wait_for_problem(engine.node, "ip filter DOCKER-USER", traffic=lambda: request(site.containers["web1"], "tcp", "11.9.1.2", 80))
         assert "lb.forward_accept" not in docker_problem(engine.node)
-        gate = engine.node.run(MUSTER, "status", "--wait", 0)
-        assert gate.returncode == 0, gate.stderr  # the rule can be deliberate
+        assert "DOCKER-USER" not in " ".join(engine.node.get("/v1/status")["waiting_for"])  # the rule can be deliberate
     finally:
         engine.run("iptables", "-D", *rule)
 

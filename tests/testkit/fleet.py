@@ -76,34 +76,28 @@ class Run(NamedTuple):
         return re.findall(r"^TASK \[(?:muster : )?(.*)\]", self.output[:self.output.rindex("\nfatal: ")], re.MULTILINE)[-1]
 
 
-class Fleet:
-    """The first two hosts are observers. The second has dnsmasq. The third installs a file instead of using the repository."""
+class ControlNode:
+    """Builds packages, and runs the playbooks on the hosts of a site."""
 
     def __init__(self, site: Site, cleanup: contextlib.ExitStack) -> None:
+        require_programs("ansible-playbook")
         self.directory = site.lan.directory / "ansible"
-        self.hosts = [site.add_host() for _ in range(3)]
-        self.addresses = [host.address for host in self.hosts]
+        self.directory.mkdir()
+        self.variables: dict[str, Any] = {}  # they take precedence over the inventory
         self._deb = site.image.deb
         self._last_output = ""
-        shutil.copytree(PLAYBOOKS / "inventory/group_vars", self.directory / "group_vars")
-
-        ip(f"address add {BACKEND}/32 dev {BRIDGE}")
-        cleanup.enter_context(serve_text(BACKEND, 31000, "response from app0"))
-        cleanup.enter_context(mesos_masters.Master(GATEWAY, GATEWAY, leader=GATEWAY))
-        cleanup.enter_context(Server((GATEWAY, REPOSITORY_PORT), functools.partial(_FileHandler, directory=self.directory / "repository")))
         cleanup.enter_context(watch_log("the last playbook", lambda: self._last_output))
-        self._signer = cleanup.enter_context(temporary_signer("ed25519"))
 
-        self.variables: dict[str, Any] = {  # they take precedence over the inventory
-            "muster_repository_url": f"http://{GATEWAY}:{REPOSITORY_PORT}",
-            "muster_repository_key": str(self.directory / "repository/muster.asc"),
-            "vault_gossip_key": secrets.token_hex(32),
-            "vault_mesos_password": mesos_masters.PASSWORD,
-        }
-        self.select_version("1.0")
-        with concurrent.futures.ThreadPoolExecutor() as pool:
-            list(pool.map(self._prepare, self.hosts))
-        self._write_inventory()
+    def connection(self, host: Host) -> dict[str, Any]:
+        """Returns the inventory variables with which Ansible reaches the host until its next reboot."""
+        ssh = self.directory / f"ssh-{host.name}"  # runs its last argument in the host, as ssh does
+        ssh.write_text(f'#!/bin/bash\nexec {shlex.join(host.machine.command("sh", "-c"))} "${{@: -1}}"\n')
+        ssh.chmod(0o755)
+        return {"ansible_ssh_executable": str(ssh), "ansible_user": "root", "ansible_ssh_transfer_method": "piped",
+                "ansible_python_interpreter": "/usr/bin/python3"}
+
+    def set_inventory(self, muster_group: dict[str, Any]) -> None:
+        (self.directory / "hosts.json").write_text(json.dumps({"muster": muster_group}))
 
     def build_package(self, version: str, program: pathlib.Path | None = None) -> pathlib.Path:
         """Returns the package under test with another version number, and optionally with another `muster`."""
@@ -117,12 +111,6 @@ class Fleet:
             run("dpkg-deb", "-Znone", "--build", root, deb, check=True)
             shutil.rmtree(root)
         return deb
-
-    def select_version(self, version: str) -> None:
-        """Publishes the package under test with this version number, and makes the next run install it."""
-        deb = self.build_package(version)
-        self._signer.publish(self.directory / "repository", deb)
-        self.variables.update(muster_version=version, test_package_file=str(deb))
 
     def try_playbook(self, playbook: str, *options: str, **variables: Any) -> Run:
         """Runs a playbook. `variables` apply only to this run."""
@@ -138,6 +126,39 @@ class Fleet:
         result = self.try_playbook(playbook, *options, **variables)
         assert result.status == 0, result.output[-5000:]
         return result
+
+
+class Fleet(ControlNode):
+    """The first two hosts are observers. The second has dnsmasq. The third installs a file instead of using the repository."""
+
+    def __init__(self, site: Site, cleanup: contextlib.ExitStack) -> None:
+        super().__init__(site, cleanup)
+        self.hosts = [site.add_host() for _ in range(3)]
+        self.addresses = [host.address for host in self.hosts]
+        shutil.copytree(PLAYBOOKS / "inventory/group_vars", self.directory / "group_vars")
+
+        ip(f"address add {BACKEND}/32 dev {BRIDGE}")
+        cleanup.enter_context(serve_text(BACKEND, 31000, "response from app0"))
+        cleanup.enter_context(mesos_masters.Master(GATEWAY, GATEWAY, leader=GATEWAY))
+        cleanup.enter_context(Server((GATEWAY, REPOSITORY_PORT), functools.partial(_FileHandler, directory=self.directory / "repository")))
+        self._signer = cleanup.enter_context(temporary_signer("ed25519"))
+
+        self.variables = {
+            "muster_repository_url": f"http://{GATEWAY}:{REPOSITORY_PORT}",
+            "muster_repository_key": str(self.directory / "repository/muster.asc"),
+            "vault_gossip_key": secrets.token_hex(32),
+            "vault_mesos_password": mesos_masters.PASSWORD,
+        }
+        self.select_version("1.0")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(self._prepare, self.hosts))
+        self._write_inventory()
+
+    def select_version(self, version: str) -> None:
+        """Publishes the package under test with this version number, and makes the next run install it."""
+        deb = self.build_package(version)
+        self._signer.publish(self.directory / "repository", deb)
+        self.variables.update(muster_version=version, test_package_file=str(deb))
 
     def pids(self, unit: str = "muster") -> list[str]:
         return [host.unit_property(unit, "MainPID") for host in self.hosts]
@@ -161,18 +182,12 @@ class Fleet:
                  "python3", "-u", "-c", _CLIENT, *CLIENT_TARGETS, check=True)
 
     def _write_inventory(self) -> None:
-        hosts: list[dict[str, Any]] = []
-        for host in self.hosts:
-            ssh = self.directory / f"ssh-{host.name}"  # runs its last argument in the host, as ssh does
-            ssh.write_text(f'#!/bin/bash\nexec {shlex.join(host.machine.command("sh", "-c"))} "${{@: -1}}"\n')
-            ssh.chmod(0o755)
-            hosts.append({"ansible_ssh_executable": str(ssh)})
+        hosts = [self.connection(host) for host in self.hosts]
         hosts[1]["muster_resolver"] = "dnsmasq"
         hosts[2]["muster_package_file"] = "{{ test_package_file }}"
         entries = list(zip(self.addresses, hosts))
         groups = {"muster_observers": {"hosts": dict(entries[:2])}, "muster_others": {"hosts": dict(entries[2:])}}
-        connection = {"ansible_user": "root", "ansible_ssh_transfer_method": "piped", "ansible_python_interpreter": "/usr/bin/python3"}
-        (self.directory / "hosts.json").write_text(json.dumps({"muster": {"children": groups, "vars": connection}}))
+        self.set_inventory({"children": groups})
 
 
 class _FileHandler(http.server.SimpleHTTPRequestHandler):
@@ -183,6 +198,5 @@ class _FileHandler(http.server.SimpleHTTPRequestHandler):
 @contextlib.contextmanager
 def private_fleet() -> Iterator[Fleet]:
     """Boots the hosts without muster, and starts their clients."""
-    require_programs("ansible-playbook")
     with private_site() as site, contextlib.ExitStack() as cleanup:
         yield Fleet(site, cleanup)

@@ -69,7 +69,7 @@ class Host:
     machine: Machine | VirtualMachine
     namespace: NamedNamespace  # of a container's current boot
 
-    def __init__(self, image: Image, directory: pathlib.Path, number: int) -> None:
+    def __init__(self, image: Image, directory: pathlib.Path, number: int, runs_containers: bool = False) -> None:
         self.number, self.name = number, f"host{number}"
         self.address = host_address(number)  # of the default lease
         self.root = mount_root(image, directory / self.name, self.name)
@@ -77,7 +77,9 @@ class Host:
         self.running = False
         self._disk = directory / self.name / "disk"
         self._kernel: pathlib.Path | None = None  # only for a virtual machine
-        self._mounts = [f"--bind-ro={source}:{target}" for source, target in ((image.pool, POOL), (image.deb, DEB)) if source]
+        self._nspawn_options = [f"--bind-ro={source}:{target}" for source, target in ((image.pool, POOL), (image.deb, DEB)) if source]
+        if runs_containers:
+            self._nspawn_options.append("--system-call-filter=@keyring bpf")  # for runc
 
     # Power and network
 
@@ -91,7 +93,7 @@ class Host:
             self.namespace = NamedNamespace()
             ip(f"link add {self.name} type veth peer name eth0 address {mac} netns {self.namespace.name}", f"link set {self.name} master {BRIDGE}")
             self.set_link(link)
-            self.machine = Machine(self.root, self.namespace.path, self.console, f"--machine={self.name}", *self._mounts)
+            self.machine = Machine(self.root, self.namespace.path, self.console, f"--machine={self.name}", *self._nspawn_options)
         self.running = True
         self.wait_until(lambda: self.is_active("multi-user.target"), "the boot completes")
         if link and wait_for_lease:
@@ -247,9 +249,9 @@ class Site:
         self.lan, self.image, self._cleanup = lan, image, cleanup
         self.hosts: list[Host] = []
 
-    def add_host(self, kernel: pathlib.Path | None = None) -> Host:
+    def add_host(self, kernel: pathlib.Path | None = None, runs_containers: bool = False) -> Host:
         """Boots a new host without muster, as a virtual machine if `kernel` is given. The first host's address is 10.0.0.11."""
-        host = Host(self.image, self.lan.directory, len(self.hosts) + 1)
+        host = Host(self.image, self.lan.directory, len(self.hosts) + 1, runs_containers)
         self.hosts.append(host)
         self._cleanup.callback(host.power_off, cleanly=False)
         self._cleanup.enter_context(watch_log(f"journal of {host.name}", host._journal_report))
