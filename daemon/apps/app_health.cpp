@@ -97,7 +97,7 @@ class AppAssessment {
   std::int64_t age(TimePoint then) const { return age_seconds(then, context_.now); }
   AppFinding& top_finding() { return record_.findings.front(); }
 
-  void add(AppFinding finding, TimePoint start = {}) {
+  void add(AppFinding&& finding, TimePoint start = {}) {
     finding.start = start;
     insert_finding(std::move(finding), record_.findings);
   }
@@ -227,14 +227,14 @@ class AppAssessment {
         fact.reason == Reason::edge && !do_all_edge_nodes_report(fact.reason);
     const bool serves =
         fact.is_partial || has_other_node || (is_service_port && !app_.vips.empty());
-    const AppFinding finding{severity_of(serves), fact.reason, fact.detail, {}, subject_of(fact)};
+    AppFinding finding{severity_of(serves), fact.reason, fact.detail, {}, subject_of(fact)};
     if (!serves && record_.verdict().reason == Reason::route_errors &&
         !top_finding().has_failed()) {
       // The reason selects the alert, which must keep firing.
       top_finding().severity = Severity::failed;
       top_finding().cause += "; " + finding.text();
     }
-    add(finding, fact.first);
+    add(std::move(finding), fact.first);
   }
 
   void check_closed(const AppFact& fact) {
@@ -327,6 +327,7 @@ api::AppHealth to_api(const AppRecord& record) {
                         .task_failures = record.task_failures,
                         .failed_attempts = record.failed_attempts,
                         .vips = record.vips};
+  health.facts.reserve(record.facts.size());
   std::set<std::string> callers;
   for (const AppFact& fact : record.facts) {
     health.facts.push_back(to_api(fact, record.assessed_at));

@@ -65,7 +65,7 @@ class AppDiagnosis {
     std::ranges::stable_sort(findings_, std::greater{}, [&](const AppFinding& one) {
       return std::pair{one.severity, has_verdict && one.reason == verdict.reason};
     });
-    for (const AppFinding& finding : findings_) app_.findings.push_back(to_api(finding));
+    app_.findings = convert_all(findings_, [](const AppFinding& one) { return to_api(one); });
     if (!findings_.empty()) app_.status = app_.findings.front();
     app_.labels = describe_labels(input_.tasks);
     if (input_.naming) app_.names = describe_names(input_.tasks, *input_.naming, input_.domain);
@@ -75,7 +75,7 @@ class AppDiagnosis {
  private:
   void add(const AppFinding& finding) {
     if (finding.is_ok() || std::ranges::count(findings_, finding) > 0) return;
-    insert_finding(finding, findings_);
+    findings_.push_back(finding);
   }
 
   /// One fault of an instance affects each of its VIPs and routes, but is reported once.
@@ -210,7 +210,7 @@ class AppDiagnosis {
 
   const DiagnosisInput& input_;
   api::App app_;
-  FindingList findings_;
+  std::vector<AppFinding> findings_;  // sorted at the end
   bool blames_node_ = false;
   std::map<std::string, std::pair<Reason, std::string>> failing_backends_;  // by task ID
 };

@@ -33,6 +33,7 @@ class BackendRows {
 
   BackendRows(const lb::Balancer::VipStatus& vip, const TaskList& tasks, const NodeFindings& node)
       : vip_{vip}, node_{node}, label_{vip_label(vip)} {
+    rows_.reserve(tasks.size());
     for (const auto& task : tasks) add_task(*task);
     for (const VipBackend& backend : vip.backends) {
       const auto offer = unmatched_.extract(backend.host_endpoint.value_or(backend.endpoint));
@@ -227,7 +228,9 @@ VipDiagnosis diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& ta
   report.apps.assign(apps.begin(), apps.end());
   InstanceTally tally;
   std::vector<Reason> reasons;
-  for (auto& [reason, backend] : BackendRows{vip, tasks, node}.take()) {
+  BackendRows::Rows rows = BackendRows{vip, tasks, node}.take();
+  report.backends.reserve(rows.size());
+  for (auto& [reason, backend] : rows) {
     api::BackendState& row = report.backends.emplace_back(std::move(backend));
     row.reason = to_string(reason);
     reasons.push_back(reason);
