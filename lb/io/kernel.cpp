@@ -447,11 +447,14 @@ void Kernel::finish_read(ReadResult result, std::uint64_t epoch, bool exclusive)
   }
   suspicious_ = false;
   const bool first = last_reconcile_ == TimePoint{};
+  const bool hairpin_differs = !first && result.state->hairpin != programmer_.applied_hairpin();
   const std::size_t different = programmer_.adopt(std::move(*result.state));
   if (first) on_known_late();
   const std::size_t repairs = first ? 0 : different;
   shared_.metrics.repairs.Increment(static_cast<double>(repairs));
-  if (std::exchange(has_unconfirmed_change_, false) && repairs > 0) report_foreign_change();
+  if (std::exchange(has_unconfirmed_change_, false) && (repairs > 0 || hairpin_differs)) {
+    report_foreign_change();
+  }
   if (repairs > 0) {
     shared_.log.warn(line("the kernel state differs from the expected state; repairing it"));
     rules_were_missing_ = true;

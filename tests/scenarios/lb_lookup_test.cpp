@@ -324,7 +324,7 @@ TEST_CASE("a lost notification counts as a foreign change only if muster's table
   Node node{net.node};
   node.add(task("web", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
   shrink_notification_buffers();
-  const auto changes_after = [&](const std::string& command) {
+  const auto has_count_after = [&](double count, const std::string& command) {
     // The control thread runs the commands, so it cannot read their notifications in time.
     const TimePoint changed_at = node.call([&](Balancer&) {
       net.node.shell(
@@ -334,17 +334,18 @@ TEST_CASE("a lost notification counts as a foreign change only if muster's table
       return TimePoint{Clock::now()};
     });
     CHECK(eventually([&] { return node.status().last_reconcile > changed_at; }, kHangLimit));
-    return node.metric("muster_lb_foreign_changes_total");
+    return node.wait_for_metric("muster_lb_foreign_changes_total", count);
   };
   const std::string table = on_ipvs() ? "ip muster_ipvs" : "ip muster";
-  CHECK(changes_after("true") == 0);
-  CHECK(changes_after("nft delete element " + table + " vips_tcp '{ 11.0.0.1 . 80 }'") == 1);
-  CHECK(changes_after("nft flush chain " + table + (on_ipvs() ? " unserved" : " services")) == 2);
+  CHECK(has_count_after(0, "true"));
+  CHECK(has_count_after(1, "nft flush chain " + table + (on_ipvs() ? " unserved" : " services")));
+  CHECK(has_count_after(2, "nft add element " + table + " hairpin '{ 10.3.3.3 . 10.3.3.3 }'"));
+  CHECK(has_count_after(3, "nft delete element " + table + " vips_tcp '{ 11.0.0.1 . 80 }'"));
 }
 
 TEST_CASE("transactions on other tables during a large commit are no foreign change") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("requires nf_tables");
+  MUSTER_EXCEPT_IPVS("these VIPs need no large nftables commit");
   Topology net;
   Node node{net.node};
   std::vector<VipLabel> vips;

@@ -59,7 +59,9 @@ class IpvsDriver final : public Driver {
   }
   int monitor_fd() const noexcept override { return monitor_ ? monitor_->fd() : -1; }
   ForeignChanges drain_monitor() override {
-    return monitor_ ? monitor_->drain() : ForeignChanges{};
+    const ForeignChanges changes = monitor_ ? monitor_->drain() : ForeignChanges{};
+    if (changes.own_state) has_unconfirmed_change_ = changes.is_unconfirmed;
+    return changes;
   }
   std::optional<Result<ForwardOutcome>> keep_own_forward(
       const forward::Acceptance& acceptance) override;
@@ -102,6 +104,7 @@ class IpvsDriver final : public Driver {
   std::optional<ipvs::Link> ipvs_;
   std::optional<netlink::Socket> routes_;
   std::optional<Monitor> monitor_;
+  bool has_unconfirmed_change_ = false;
   std::unique_ptr<ipvs::Guard> guard_;
   bool other_guard_ = true;  // may be there; the worker's
   std::optional<UnansweredWatch> unanswered_;
@@ -276,6 +279,12 @@ Result<KernelState> IpvsDriver::read() {
 void IpvsDriver::adopt(const KernelState& state) {
   shadow_ = state.vips;
   auto* known = dynamic_cast<Known*>(state.own.get());
+  // KernelState omits these two sets, so the caller cannot confirm a change to them.
+  if (std::exchange(has_unconfirmed_change_, false) && known != nullptr &&
+      state.schema == KernelState::Schema::current &&
+      (known->sets.vips != known_.sets.vips || known->sets.addresses != known_.sets.addresses)) {
+    monitor_->report_change();
+  }
   known_ = known != nullptr ? std::move(*known) : Known{};
   guard_->adopt(known_.sets);
   // What drains without our knowing since when does so from now on.
