@@ -375,3 +375,17 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="MusterVipWithoutBackends",name="web.marathon:80"}', value: 27}
+  - name: a failing site does not hide the outage of another app on the same VIP address
+    interval: 1m
+    input_series:
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/web",state="degraded",reason="route_errors"}', values: '5x30'}
+      - {series: 'muster_app_vip_info{job="nodes",instance="n1",app="/web",name="192.0.2.1"}', values: '1x30'}
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/db",state="failed",reason="unhealthy"}', values: '_x10 5x20'}
+      - {series: 'muster_app_vip_info{job="nodes",instance="n1",app="/db",name="192.0.2.1"}', values: '1x30'}
+      - {series: 'muster_vip_without_backends{job="nodes",instance="n1",name="192.0.2.1:5432"}', values: '_x10 1x20'}
+    promql_expr_test:  # each value is the number of minutes in which the alert fired
+      - expr: sum by (alertname, app, name) (count_over_time(ALERTS{alertstate="firing", severity="critical", alertname!="MusterNotScraped"}[1h]))
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="MusterRouteFailing",app="/web"}', value: 29}
+          - {labels: '{alertname="MusterVipWithoutBackends",name="192.0.2.1:5432"}', value: 20}
