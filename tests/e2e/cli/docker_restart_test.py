@@ -75,3 +75,36 @@ def test_operators_edit_waits_for_a_run_without_a_new_package(node):
     node.unit["ExecMainStartTimestamp"] = "@1"
     assert not node.restarts("off", DNS, "--package-only")
     assert node.restarts("off", DNS)
+
+
+def test_docker_restarts_if_another_tool_has_turned_the_proxy_on_again(node):
+    node.configure("enforce", NO_PROXY)
+    assert not node.restarts("enforce", NO_PROXY)
+    node.configure("enforce", DNS)
+    node.unit["ExecMainStartTimestampMonotonic"] = "2"
+    assert node.restarts("enforce", NO_PROXY)
+
+
+def test_setup_after_a_removal_is_a_first_setup(node):
+    node.configure("off", DNS)
+    assert not node.restarts("off", DNS)
+    node.configure("off", {})
+    node.unit["ExecMainStartTimestampMonotonic"] = "2"
+    assert node.restarts("off", DNS, "--package-only")
+
+
+@pytest.mark.parametrize("before, current, after, expected", [
+    pytest.param(("off", {}), ("off", {}), DNS, True, id="first setup"),
+    pytest.param(("off", DNS), ("audit", DNS), NO_PROXY, True, id="new policy in conf.d"),
+    pytest.param(("off", DNS), ("off", {"debug": True}), DNS, True, id="replaced file"),
+    pytest.param(("audit", DNS), ("enforce", DNS), NO_PROXY, False, id="enforcement after an upgrade"),
+    pytest.param(("off", DNS), ("off", DNS), {"dns": ["172.17.0.1", "9.0.2.1"]}, False, id="new fallback"),
+])
+def test_check_mode_predicts_the_restart(node, before, current, after, expected):
+    node.configure(*before)
+    assert not node.restarts(*before)
+    node.configure(*current)
+    node.unit["ExecMainStartTimestampMonotonic"] = "2"
+    plan = f'set "dns" to {json.dumps(after["dns"])}' if after["dns"] != current[1].get("dns") else 'set "userland-proxy" to false'
+    assert node.step("decide", "--dry-run", f"--plan={plan}") == expected
+    assert node.restarts(current[0], after) == expected

@@ -17,8 +17,8 @@ import re
 import subprocess
 from typing import Any, Dict, List, NamedTuple, Optional
 
-# Lets a later run complete one that failed. A reboot deletes the file, and restarts Docker too.
-STATE_FILE = pathlib.Path("/run/ansible-muster-docker.json")
+# Lets a later run complete one that failed, and recognize a feature that conf.d has enabled since, also after a reboot.
+STATE_FILE = pathlib.Path("/var/cache/ansible-muster-docker.json")
 
 
 class State(NamedTuple):
@@ -27,6 +27,7 @@ class State(NamedTuple):
     features: Optional[List[str]]  # None if the configuration is invalid
     settings: str  # a hash, because daemon.json can contain credentials
     essential_settings: str  # the same, without the proxy and the fallback name servers
+    has_proxy: bool
 
 
 def output_of(*command: str) -> str:
@@ -65,7 +66,12 @@ def digest(settings: Dict[str, Any]) -> str:
     return hashlib.sha256(json.dumps(settings, sort_keys=True).encode()).hexdigest()
 
 
-def observe() -> State:
+def planned_settings(plan: str) -> Dict[str, Any]:
+    """Returns the changes to daemon.json that the output of `muster docker install --dry-run` describes."""
+    return {key: json.loads(value) for key, value in re.findall(r'set "(dns|userland-proxy)" to (\[.*?\]|false)', plan)}
+
+
+def observe(plan: str = "") -> State:
     """Returns the node's state, in which any change of the file since Docker's start needs a restart."""
     path, settings, is_newer = settings_file(), {}, False
     started = int(output_of("date", "--date", docker_property("ExecMainStartTimestamp") or "@0", "+%s"))
@@ -73,14 +79,23 @@ def observe() -> State:
     with contextlib.suppress(FileNotFoundError, TypeError, ValueError):
         is_newer = path.stat().st_ctime > started + 1  # systemd truncates the time to whole seconds
         settings = dict(json.loads(path.read_bytes()))
+    settings.update(planned_settings(plan))
     essential = {**settings, "userland-proxy": None, "dns": (settings.get("dns") or [])[:1]}
-    return State(docker_property("ExecMainStartTimestampMonotonic"), is_newer, enabled_features(), digest(settings), digest(essential))
+    return State(docker_property("ExecMainStartTimestampMonotonic"), is_newer, enabled_features(), digest(settings), digest(essential),
+                 has_proxy=settings.get("userland-proxy") is not False)
 
 
 def begin(saved: State, current: State) -> State:
-    """Keeps the saved features, because conf.d can have changed before this run."""
+    """Keeps the saved features that are still set up. It adds none, because conf.d can have changed before this run."""
     state = saved if saved.process == current.process else current
-    return state._replace(features=current.features if saved.features is None else saved.features)
+    if saved.features is None:
+        return state._replace(features=current.features)
+    features = set(saved.features)
+    if current.features is not None:
+        features &= set(current.features)
+    if state.has_proxy and not saved.has_proxy:  # Docker has restarted with a file that lost the setting
+        features.discard("policy")
+    return state._replace(features=sorted(features))
 
 
 def decide(saved: State, current: State, is_package_only: bool) -> State:
@@ -96,6 +111,7 @@ def main() -> None:
     parser.add_argument("step", choices=["begin", "decide"])
     parser.add_argument("--package-only", action="store_true", help="the run has changed the package, but not muster.toml")
     parser.add_argument("--dry-run", action="store_true", help="do not save the state")
+    parser.add_argument("--plan", default="", help="with --dry-run, the output of `muster docker install --dry-run`")
     arguments = parser.parse_args()
 
     saved = current = observe()
@@ -103,6 +119,8 @@ def main() -> None:
         saved = State(**json.loads(STATE_FILE.read_text()))
     if arguments.step == "begin" or arguments.dry_run:
         saved = begin(saved, current)
+    if arguments.dry_run:
+        current = observe(arguments.plan)
     is_first_setup = saved.features is not None and "docker" not in saved.features
     is_package_only = arguments.package_only and not is_first_setup
     state = saved if arguments.step == "begin" else decide(saved, current, is_package_only)

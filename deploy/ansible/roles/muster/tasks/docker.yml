@@ -7,7 +7,9 @@
 
 - name: Decide whether the changes justify a restart of Docker
   ansible.builtin.command:
-    cmd: "{{ muster_docker_script }} decide {{ '--package-only' if muster_package is changed and muster_config_file is not changed else '' }}"
+    cmd: >-
+      {{ muster_docker_script }} decide --plan={{ muster_docker_setup.stderr | quote }}
+      {{ '--package-only' if muster_package is changed and muster_config_file is not changed else '' }}
     stdin: "{{ lookup('ansible.builtin.file', 'docker_restart.py') }}"
   register: muster_docker_decision
   check_mode: false
@@ -16,7 +18,6 @@
 - name: Wait for the daemon, which the Docker setup can restart
   ansible.builtin.import_tasks: wait.yml
 
-# In check mode, daemon.json is unchanged, so the decision does not include the first setup.
 - name: Restart Docker if its settings have changed
   ansible.builtin.systemd:
     name: docker
