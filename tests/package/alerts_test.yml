@@ -389,3 +389,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="MusterRouteFailing",app="/web"}', value: 29}
           - {labels: '{alertname="MusterVipWithoutBackends",name="192.0.2.1:5432"}', value: 20}
+  - name: an isolated edge node fires no alert for each site, but hides no site that is dead everywhere
+    interval: 1m
+    input_series:
+      - {series: 'muster_problem{job="nodes",instance="n1",kind="cut_off"}', values: '0 0 1x28'}
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/web",state="failed",reason="host_down"}', values: '_ 5 stale'}
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/web",state="failed",reason="cut_off"}', values: '_ _ 5x28'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n1",app="/web",port="0",code="5xx"}', values: '0+60x30'}
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/dead",state="failed",reason="cut_off"}', values: '_ _ 5x28'}
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n2",app="/dead",state="failed",reason="unhealthy"}', values: '5x30'}
+      - {series: 'muster_edge_requests_total{job="nodes",instance="n2",app="/dead",port="0",code="5xx"}', values: '0+60x30'}
+    promql_expr_test:  # each value is the number of minutes in which the alert fired
+      - expr: sum by (alertname, app, name) (count_over_time(ALERTS{alertstate="firing", severity="critical", alertname!="MusterNotScraped"}[1h]))
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="MusterIsolated"}', value: 28}
+          - {labels: '{alertname="MusterRouteFailing",app="/dead"}', value: 28}
