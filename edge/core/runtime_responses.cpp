@@ -122,10 +122,11 @@ std::vector<StatsRow> parse_stats(std::string_view response) {
       const std::string_view cell = cells[std::string{"hrsp_"} + name];
       if (!cell.empty()) counts.responses.emplace(name, number(cell));
     }
-    // A repeated request without a response is denied without a status; see kRepeatLimitLine. The
-    // operator's own denials have a status.
-    const std::uint64_t unanswered = std::min(number(cells["dresp"]), number(cells["hrsp_other"]));
-    if (unanswered > 0) counts.responses["5xx"] += unanswered;
+    if (!counts.responses.empty()) {  // TrafficCounters derives unanswered requests from these
+      counts.responses.emplace("other", number(cells["hrsp_other"]));
+      counts.responses.emplace("denied", number(cells["dresp"]));
+      counts.responses.emplace("aborted", number(cells["cli_abrt"]));
+    }
     all.push_back(std::move(counts));
   }
   return all;

@@ -1,5 +1,7 @@
 #include "edge/core/traffic_counters.hpp"
 
+#include <algorithm>
+
 namespace muster::edge {
 namespace {
 
@@ -10,6 +12,27 @@ std::uint64_t growth(std::uint64_t before, std::uint64_t now) {
 
 std::uint64_t failures_of(const StatsRow& row) {
   return row.connect_errors + row.retries + row.redispatches;
+}
+
+/// Adds the responses between two readings. A repeated request without a response counts as 5xx.
+/// HAProxy denies it without a status; see kRepeatLimitLine. In contrast, the operator's denials
+/// have a status, and a request that the client aborts is not denied.
+void add_responses(const StatsRow& last, const StatsRow& now, TrafficTotals& total) {
+  const auto increase = [&](const std::string& name) {
+    const auto count = [&](const StatsRow& row) {
+      const auto found = row.responses.find(name);
+      return found == row.responses.end() ? 0 : found->second;
+    };
+    return growth(count(last), count(now));
+  };
+  for (const auto& [name, count] : now.responses) {
+    if (name.ends_with("xx")) total.responses[name] += increase(name);
+  }
+  const std::uint64_t without_status = increase("other");
+  const std::uint64_t aborted = increase("aborted");
+  if (without_status > aborted) {
+    total.responses["5xx"] += std::min(increase("denied"), without_status - aborted);
+  }
 }
 
 }  // namespace
@@ -26,7 +49,7 @@ void TrafficCounters::add_backends(std::uint64_t pid, const std::vector<StatsRow
   if (pid != current_.pid) std::swap(current_, previous_);
   if (pid != current_.pid) current_ = {pid};
   for (const StatsRow& now : backends) {
-    StatsRow last = std::exchange(current_.backends[now.backend], now);
+    const StatsRow last = std::exchange(current_.backends[now.backend], now);
     const auto owner = owners_.find(now.backend);
     if (owner == owners_.end()) continue;
     TrafficTotals& total = totals_[owner->second];
@@ -35,9 +58,7 @@ void TrafficCounters::add_backends(std::uint64_t pid, const std::vector<StatsRow
     total.bytes_out += growth(last.bytes_out, now.bytes_out);
     total.connect_errors += growth(last.connect_errors, now.connect_errors);
     total.retries += growth(last.retries, now.retries);
-    for (const auto& [code, count] : now.responses) {
-      total.responses[code] += growth(last.responses[code], count);
-    }
+    add_responses(last, now, total);
     if (growth(last.bytes_out, now.bytes_out) > 0) responding_ports_.insert(owner->second);
     total.open = now.sessions;
     total.response_milliseconds = now.response_milliseconds;

@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "edge/core/config_text.hpp"
+#include "edge/core/traffic_counters.hpp"
 
 using namespace muster;
 using namespace muster::edge;
@@ -56,13 +57,21 @@ TEST_CASE("edge responses: counters are read by column name") {
 }
 
 TEST_CASE("edge responses: a request that no instance responds to counts as 5xx") {
-  const auto rows = parse_stats(
-      "# pxname,dresp,hrsp_5xx,hrsp_other,\n"
-      "closed,9,1,9,\ndenied_by_operator,9,1,0,\nunusual_status,0,1,9,\ntcp,9,,,\n");
-  CHECK(rows.at(0).responses.at("5xx") == 10);
-  CHECK(rows.at(1).responses.at("5xx") == 1);
-  CHECK(rows.at(2).responses.at("5xx") == 1);
-  CHECK(rows.at(3).responses.empty());
+  TrafficCounters counters;
+  counters.set_owners({{"http_1", {"/web", 0}}, {"tcp_1", {"/db", 0}}});
+  const auto errors_after = [&](const std::string& row) {
+    counters.add_backends(1, parse_stats("# pxname,dresp,hrsp_5xx,hrsp_other,cli_abrt,\n" + row +
+                                         "\ntcp_1,9,,,9,\n"));
+    const auto& responses = counters.totals().at({"/web", 0}).responses;
+    CHECK(responses.size() == 1);
+    return responses.at("5xx");
+  };
+  CHECK(errors_after("http_1,0,1,9,0,") == 1);     // unusual status codes
+  CHECK(errors_after("http_1,9,1,9,0,") == 1);     // the operator's denials
+  CHECK(errors_after("http_1,18,1,18,9,") == 1);   // denials and aborted uploads together
+  CHECK(errors_after("http_1,18,1,18,99,") == 1);  // aborted downloads
+  CHECK(errors_after("http_1,27,1,27,99,") == 10);
+  CHECK(counters.totals().at({"/db", 0}).responses.empty());
 }
 
 TEST_CASE("edge responses: failed commands are detected") {
