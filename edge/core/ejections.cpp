@@ -1,6 +1,8 @@
 #include "edge/core/ejections.hpp"
 
 #include <algorithm>
+#include <cstdint>
+#include <optional>
 #include <utility>
 
 namespace muster::edge {
@@ -11,17 +13,47 @@ Vip probe_group(const Endpoint& instance) {
   return {Protocol::tcp, instance};
 }
 
+/// Returns the ports that share a route with a usable standby, canary or main app.
+std::set<AppPort> ports_with_fallback(const Apps& apps) {
+  std::set<AppPort> ports;
+  const auto add = [&](const AppPort& port, const AppPort& fallback) {
+    const auto served = apps.ports().find(fallback);
+    if (served != apps.ports().end() && served->second.rules.availability == Availability::usable)
+      ports.insert(port);
+  };
+  for (const Shadowed& route : apps.routes().shadowed()) {
+    if (route.role == Shadowed::Role::displaced) add(route.loser, route.winner);
+  }
+  for (const auto& [key, route] : apps.routes().paths()) {
+    if (!route.canary) continue;
+    add(route.to, route.canary->to);
+    add(route.canary->to, route.to);
+  }
+  return ports;
+}
+
+/// Who serves an ejected instance's clients.
+enum class Alternative : std::uint8_t { none, other_instance, other_app };
+
 /// Returns the ejected instances that may return without a successful probe. Their port needs a
 /// usable instance for retries, or must be serving clients. Otherwise, a wrong guess would take a
 /// route back from its standby, or hide an outage.
-/// The value is true if another instance of the port is usable.
-std::map<Endpoint, bool> safe_to_restore(const Apps& apps, const std::set<AppPort>& responding) {
-  std::map<Endpoint, bool> instances;
+std::map<Endpoint, Alternative> safe_to_restore(const Apps& apps,
+                                                const std::set<AppPort>& responding) {
+  std::map<Endpoint, Alternative> instances;
+  std::optional<std::set<AppPort>> with_fallback;  // rarely needed, and visits all routes
   for (const auto& [port, served] : apps.ports()) {
     const bool is_usable = served.rules.availability == Availability::usable;
     if (!is_usable && !responding.contains(port)) continue;
     for (const Instance& one : served.instances) {
-      if (one.failure != ConnectFailure::none) instances[one.endpoint] |= is_usable;
+      if (one.failure == ConnectFailure::none) continue;
+      Alternative alternative = Alternative::other_instance;
+      if (!is_usable) {
+        if (!with_fallback) with_fallback = ports_with_fallback(apps);
+        alternative = with_fallback->contains(port) ? Alternative::other_app : Alternative::none;
+      }
+      Alternative& known = instances[one.endpoint];
+      known = std::max(known, alternative);
     }
   }
   return instances;
@@ -52,8 +84,13 @@ void Ejections::review(const RecentTraffic& traffic, const Apps& apps, TimePoint
   const auto restorable = safe_to_restore(apps, traffic.responding);
   for (const auto& [instance, failure] : std::exchange(failures_, {})) {
     const Penalty& penalty = penalties_.at(instance);
-    const bool has_expired = restorable.contains(instance) &&
-                             now - penalty.last_failure >= penalty.wait(restorable.at(instance));
+    const auto found = restorable.find(instance);
+    // HAProxy counts a connection's bytes at its end, so a silent app seems to respond whenever an
+    // old connection times out.
+    const bool may_return = found != restorable.end() &&
+                            !(penalty.is_silent && found->second == Alternative::other_app);
+    const bool has_expired = may_return && now - penalty.last_failure >=
+                                               penalty.wait(found->second != Alternative::none);
     if (traffic.suspects.contains(instance) || (existing.contains(instance) && !has_expired)) {
       failures_.emplace(instance, failure);
       schedule_.expedite(probe_group(instance), instance);

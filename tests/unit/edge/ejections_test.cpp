@@ -1,6 +1,8 @@
 #include "edge/core/ejections.hpp"
 
+#include <algorithm>
 #include <chrono>
+#include <iterator>
 
 #include <doctest/doctest.h>
 
@@ -14,10 +16,13 @@ using namespace edge::testing;
 
 /// Task 1 belongs to /web, and task 2 to `other_app`, which has the same route.
 struct EjectionRig {
-  explicit EjectionRig(const std::string& other_app) {
+  explicit EjectionRig(const std::string& other_app, Labels web_labels = {},
+                       Labels other_labels = {}) {
     const Labels labels{{"HAPROXY_GROUP", "external"}, {"HAPROXY_0_VHOST", "a.org"}};
-    cluster.put(task_of("/web", 1, labels));
-    cluster.put(task_of(other_app, 2, labels));
+    for (Labels* own : {&web_labels, &other_labels})
+      std::ranges::copy(labels, std::inserter(*own, own->end()));
+    cluster.put(task_of("/web", 1, web_labels));
+    cluster.put(task_of(other_app, 2, other_labels));
     apps.apply(cluster.take());
   }
 
@@ -81,10 +86,25 @@ TEST_CASE("edge ejections: an app's last instance returns early only if it serve
   CHECK(rig.apps.routes().find("a.org", "/")->to.app == "/web-standby");
   CHECK(rig.seconds_ejected(ProbeResult::accepted) == 0);
   CHECK(rig.seconds_ejected(ProbeResult::timed_out) == 1'000);
+  rig.cluster.erase(task_of("/web-standby", 2, {}));
+  rig.apps.apply(rig.cluster.take());
   rig.responding = {{"/web", 0}};  // as a last resort
   CHECK(rig.seconds_ejected(ProbeResult::timed_out) == 20);
   CHECK(rig.seconds_ejected(ProbeResult::accepted) == 0);
   CHECK(rig.seconds_ejected(ProbeResult::refused) == 20);
+}
+
+TEST_CASE(
+    "edge ejections: the end of an old connection does not restore a silent owner or canary") {
+  const Labels none;
+  const Labels canary{{"HAPROXY_0_CANARY_PERCENT", "10"}};
+  for (const auto& [web, other] : {std::pair{none, none}, {canary, none}, {none, canary}}) {
+    EjectionRig rig{"/web-other", web, other};
+    rig.responding = {{"/web", 0}};
+    CHECK(rig.seconds_ejected(ProbeResult::timed_out) == 1'000);
+    CHECK(rig.seconds_ejected(ProbeResult::accepted) == 0);
+    CHECK(rig.seconds_ejected(ProbeResult::refused) == 20);
+  }
 }
 
 TEST_CASE("edge counters: a request counts once while two processes respond") {
