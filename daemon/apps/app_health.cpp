@@ -88,9 +88,8 @@ class AppAssessment {
     check_flapping();
     if (app_.is_up) return check_other_conditions();
     // A restart of all tasks does not interrupt the fault of a route.
-    for (const AppFact& fact : facts_) {
-      if (age(app_.up_or_down_since) < kRestartDelay) check_route(fact);
-    }
+    if (age(app_.up_or_down_since) >= kRestartDelay) return;
+    for (const AppFact& fact : facts_) check_route(fact);
   }
 
  private:
@@ -165,6 +164,10 @@ class AppAssessment {
     if (reason == Reason::host_down && context_.is_partitioned) {
       reason = Reason::cut_off;
       cause = "this node is partitioned from the hosts of the app's tasks";
+    } else if (reason == Reason::drained && !serves && reasons.at(reason) < app_.wanted()) {
+      // Only a drain of all instances is an intended outage, which fires no alert.
+      reason = reasons.size() > 1 ? std::next(reasons.begin())->first : Reason::instances_missing;
+      if (reasons.size() == 1) cause += "; the other tasks are missing";
     }
     if (is_overdue(reasons)) {
       add({severity_of(serves), reason, cause},

@@ -140,6 +140,23 @@ TEST_CASE_FIXTURE(WebApp, "a suspended or deleted app is not failing") {
   CHECK_FALSE(has_outage(100));
 }
 
+TEST_CASE_FIXTURE(WebApp, "a drain explains an outage only if all instances are drained") {
+  Task drained = instance(1);
+  drained.exclusion = Exclusion::drained;
+  apply(0, {added(drained), added(instance(2))});
+  scale(0, 2);
+  CHECK(state(10) == "degraded drained");
+  apply(20, {changed(instance(2), instance(2, Health::unhealthy))});
+  CHECK(state(30) == "failed unhealthy");
+  apply(40, {removed(instance(2, Health::unhealthy))});
+  CHECK(state(50) == "failed instances_missing");
+  CHECK(health(50).status.cause.ends_with("(1 task); the other tasks are missing"));
+  apply(60, {added(instance(3, Health::pending))});
+  CHECK(state(70) == "failed health_pending");
+  scale(80, 1);  // the new task now replaces the drained one
+  CHECK(state(90) == "failed drained");
+}
+
 TEST_CASE_FIXTURE(WebApp, "a slow rolling deployment with reduced capacity raises nothing") {
   apply(0, {added(instance(1)), added(instance(2))});
   scale(0, 2);
