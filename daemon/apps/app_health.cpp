@@ -3,9 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/gossip_tags.hpp"
 #include "base/text.hpp"
-#include "daemon/edge/edge_tag.hpp"
 #include "daemon/http/responses.hpp"
 #include "daemon/lb/listings.hpp"
 
@@ -213,8 +211,9 @@ class AppAssessment {
   }
 
   bool do_all_edge_nodes_report(Reason reason) const {
-    return std::ranges::all_of(context_.edge_nodes, [&](const Member& node) {
-      if (reason == Reason::edge && !may_serve_any_group(node, app_.edge_groups)) return true;
+    return std::ranges::all_of(context_.edge_nodes, [&](const EdgeNode& node) {
+      if (node.status != MemberStatus::alive || !node.was_serving()) return true;
+      if (reason == Reason::edge && !node.may_have_any_group(app_.edge_groups)) return true;
       return std::ranges::any_of(facts_, [reason, address = node.address()](const AppFact& fact) {
         return fact.reason == reason && fact.node == address;
       });
@@ -361,18 +360,16 @@ bool is_obsolete(const TrackedApp& app, const AppFact& fact) {
          !spans_recovery(app, fact);
 }
 
-AppFactList find_lost_ingress(const AppTracker& tracker, const std::vector<Member>& members) {
-  std::vector<Member> nodes;
-  std::ranges::copy_if(members, std::back_inserter(nodes),
-                       [](const Member& member) { return member.tag(kEdgeTag).has_value(); });
+AppFactList find_lost_ingress(const AppTracker& tracker, const EdgeNodeList& nodes) {
   AppFactList facts;
-  for (const Member& node : nodes) {
-    if (node.status != MemberStatus::host_down) continue;
+  for (const EdgeNode& node : nodes) {
+    if (node.status != MemberStatus::host_down || !node.was_serving()) continue;
     for (const auto& [id, app] : tracker.apps()) {
-      if (app.edge_groups.empty() || !serves_any_group(node, app.edge_groups)) continue;
+      if (app.edge_groups.empty() || !node.has_any_group(app.edge_groups)) continue;
       // HAProxy keeps serving while its daemon is down.
-      const auto may_serve = [&groups = app.edge_groups](const Member& other) {
-        return other.status != MemberStatus::host_down && may_serve_any_group(other, groups);
+      const auto may_serve = [&groups = app.edge_groups](const EdgeNode& other) {
+        return other.status != MemberStatus::host_down && other.was_serving() &&
+               other.may_have_any_group(groups);
       };
       if (std::ranges::any_of(nodes, may_serve)) continue;
       facts.push_back(unserved_fact(id, {Severity::failed, Reason::edge, "the host is down"}));

@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "api/diagnosis.hpp"
-#include "base/member.hpp"
 #include "daemon/apps/app_fact.hpp"
 #include "daemon/apps/app_tracker.hpp"
+#include "daemon/edge/edge_node.hpp"
 #include "daemon/health/health.hpp"
 
 // The health record of an app, as pure functions.
@@ -20,8 +20,8 @@ struct HealthContext {
   /// Unreachable for Mesos, but their hosts are not known to be down, so their tasks may serve.
   std::set<AgentId> lost_agents = {};
   std::set<TaskKey> canceled_tasks = {};  // see Scheduler::canceled_tasks()
-  std::vector<Member> edge_nodes = {};    // those that serve
-  bool is_partitioned = false;            // this node
+  EdgeNodeList edge_nodes = {};
+  bool is_partitioned = false;  // this node
 };
 
 /// The source of all that the commands, the status page and the metrics say about an app's health.
@@ -54,7 +54,7 @@ bool is_resolved(const TrackedApp& app, const AppFact& fact, TimePoint now);
 bool is_obsolete(const TrackedApp& app, const AppFact& fact);
 
 /// Returns a fact for each app whose edge nodes are all on hosts that are down.
-AppFactList find_lost_ingress(const AppTracker& tracker, const std::vector<Member>& members);
+AppFactList find_lost_ingress(const AppTracker& tracker, const EdgeNodeList& nodes);
 
 /// Returns true if the app has been unable to serve for long enough to report its VIPs.
 bool has_vip_outage(const TrackedApp& app, const AppRecord& record);

@@ -8,7 +8,6 @@
 #include <boost/json/serialize.hpp>
 
 #include "api/status.hpp"
-#include "base/gossip_tags.hpp"
 #include "base/io/bulk.hpp"
 #include "base/io/periodic.hpp"
 #include "base/io/task_group.hpp"
@@ -210,7 +209,7 @@ void AppMonitor::sample_conditions() {
   std::ranges::move(modules_.policy.closed_tasks(), std::back_inserter(unserved));
   for (AppFact& fact : unserved) fact.node = address_;
   if (modules_.state.cluster().leading() && !node_faults_.contains("cut_off")) {
-    std::ranges::move(find_lost_ingress(tracker_, *modules_.gossip.advertised_members()),
+    std::ranges::move(find_lost_ingress(tracker_, modules_.edge.edge_nodes()),
                       std::back_inserter(unserved));
   }
   has_outage_condition_ = !std::ranges::all_of(unserved, &AppFact::is_partial);
@@ -318,7 +317,7 @@ HealthContext AppMonitor::context() const {
   return {.now = Clock::now(),
           .lost_agents = unreachable_agents_on_live_hosts(modules_.state.cluster()),
           .canceled_tasks = modules_.scheduler.canceled_tasks(),
-          .edge_nodes = modules_.gossip.members_with_tag(kEdgeTag),
+          .edge_nodes = modules_.edge.edge_nodes(),
           .is_partitioned = node_faults_.contains("cut_off")};
 }
 

@@ -19,7 +19,6 @@
 #include "daemon/diagnosis/app_directory.hpp"
 #include "daemon/diagnosis/port_inspection.hpp"
 #include "daemon/edge/edge_module.hpp"
-#include "daemon/edge/edge_tag.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/health/health_module.hpp"
 #include "daemon/lb/dry_run.hpp"
@@ -378,7 +377,7 @@ asio::awaitable<Reply> DiagnosisModule::complete_app(DiagnosisInput input, bool 
       .argument = input.id.substr(0, kMaxAppIdBytes) + '\n' + name.substr(0, kMaxAppIdBytes)};
   const ClusterQueries::Responses responses =
       co_await modules_.gossip.queries().run(std::move(query));
-  const gossip::MemberList members = modules_.gossip.advertised_members();
+  const EdgeNodeList edge_nodes = modules_.edge.edge_nodes();
   const std::set<std::string> groups = edge_groups_of(input.tasks);
   for (const NodeResponse& response : *responses) {
     if (response.result == QueryResult::ok) {
@@ -388,8 +387,8 @@ asio::awaitable<Reply> DiagnosisModule::complete_app(DiagnosisInput input, bool 
       input.parts.push_back(std::move(part));
       continue;
     }
-    const auto member = std::ranges::find(*members, response.node, &Member::id);
-    input.lacks_edge_part |= member != members->end() && may_serve_any_group(*member, groups);
+    const auto node = std::ranges::find(edge_nodes, response.node, &Member::id);
+    input.lacks_edge_part |= node != edge_nodes.end() && node->may_have_any_group(groups);
     if (response.status != MemberStatus::left) {
       input.unheard.push_back({response.address, failure_reason(response)});
     }

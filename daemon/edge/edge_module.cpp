@@ -19,7 +19,6 @@
 #include "daemon/edge/edge_api.hpp"
 #include "daemon/edge/edge_certificates.hpp"
 #include "daemon/edge/edge_health.hpp"
-#include "daemon/edge/edge_tag.hpp"
 #include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/scheduler.hpp"
@@ -105,6 +104,7 @@ void EdgeModule::remove_stale_config() const {
 }
 
 void EdgeModule::start(TaskGroup& tasks) {
+  directory_.start(tasks);
   if (edge_ == nullptr) return;
   serving_since_ = Clock::now();
   tasks.spawn(edge_->run());
@@ -138,6 +138,7 @@ void EdgeModule::poll() {
     update_knowledge();
   }
   update_dns_names();
+  directory_.poll();
 }
 
 /// Reports to the ingress how complete the cluster state is.
@@ -162,7 +163,7 @@ void EdgeModule::update_knowledge() {
 /// Updates `edge.mesos`, which resolves to all healthy edge nodes.
 void EdgeModule::update_dns_names() {
   const bool serves = edge_ != nullptr && edge_->is_ready();
-  gossip_.set_tag(kEdgeTag, serves ? edge_tag(runtime_.config.edge.scope.groups) : "");
+  gossip_.set_tag(kEdgeTag, serves ? "yes" : "");
   std::set<IpAddress> addresses;
   for (const Member& member : gossip_.members_with_tag(kEdgeTag)) {
     if (!member.endpoints.empty()) addresses.insert(member.endpoints.front().address);

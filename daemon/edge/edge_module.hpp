@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "api/app.hpp"
+#include "daemon/edge/edge_directory.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/runtime.hpp"
 #include "daemon/self_test/ingress_probe.hpp"
@@ -64,6 +65,8 @@ class EdgeModule final : public Module {
   void set_route_errors(const std::vector<AppFact>& facts);
   /// See find_unserved_routes().
   std::vector<AppFact> unserved_routes() const;
+  /// Returns the cluster's edge nodes, including those that are down.
+  EdgeNodeList edge_nodes() const { return directory_.list(); }
 
  private:
   struct HealthListener {
@@ -88,6 +91,7 @@ class EdgeModule final : public Module {
   const Scheduler& scheduler_;
   DnsModule& dns_;
   edge::DnsNames dns_names_;
+  EdgeDirectory directory_{runtime_, gossip_};
   std::unique_ptr<edge::Edge> edge_;  // null without an [edge] section
   std::unique_ptr<edge::CertificateWatch> certificates_;
   prometheus::Gauge* closed_rule_files_ = nullptr;

@@ -10,7 +10,6 @@
 #include "base/gossip_tags.hpp"
 #include "daemon/apps/app_metrics.hpp"
 #include "daemon/apps/local_app_facts.hpp"
-#include "daemon/edge/edge_tag.hpp"
 #include "tests/support/lb_samples.hpp"
 
 namespace muster::daemon {
@@ -34,13 +33,13 @@ Task exposed_instance() {
   return made;
 }
 
-Member edge_node(const char* name, const std::vector<std::string>& groups = {},
-                 MemberStatus status = MemberStatus::alive) {
+EdgeNode edge_node(const char* name, const std::vector<std::string>& groups = {},
+                   MemberStatus status = MemberStatus::alive) {
   Member member;
   member.id = NodeId{name};
   member.status = status;
-  member.metadata.emplace(kEdgeTag, edge_tag(groups));
-  return member;
+  member.metadata.emplace(kEdgeTag, "yes");
+  return {member, groups};
 }
 
 /// The app `/web`, which is deployed after the daemon's start.
@@ -94,7 +93,7 @@ struct WebApp {
   LocalAppFacts facts;
   std::set<AgentId> lost_agents;
   std::set<TaskKey> canceled_tasks;
-  std::vector<Member> edge_nodes;
+  EdgeNodeList edge_nodes;
 };
 
 TEST_CASE_FIXTURE(WebApp, "a crash loop outlives the tasks, and ends with the failures") {
@@ -440,19 +439,21 @@ TEST_CASE_FIXTURE(WebApp, "only an edge node of the app's group can replace a fa
   CHECK(state_with({"internal"}) == "failed edge");
   CHECK(state_with({"internal", "External"}) == "degraded edge");
   CHECK(state_with({"*"}) == "degraded edge");
-  CHECK(state_with({}) == "degraded edge");                       // an earlier release
-  CHECK(state_with({std::string(200, 'x')}) == "degraded edge");  // too long to advertise
+  CHECK(state_with({}) == "degraded edge");  // an earlier release
+  edge_nodes = {edge_node("b", {"external"})};
+  edge_nodes.front().metadata.clear();  // its HAProxy has stopped too
+  CHECK(state(115) == "failed edge");
 }
 
 TEST_CASE_FIXTURE(WebApp, "an app loses its ingress with the last edge host of its group") {
   using enum MemberStatus;
-  const auto is_lost = [this](const std::vector<Member>& members) {
+  const auto is_lost = [this](const EdgeNodeList& members) {
     return !find_lost_ingress(tracker, members).empty();
   };
   apply(0, {added(instance(2))});
   CHECK_FALSE(is_lost({edge_node("a", {"*"}, host_down)}));
   apply(0, {added(exposed_instance())});
-  const Member dead = edge_node("a", {"external"}, host_down);
+  const EdgeNode dead = edge_node("a", {"external"}, host_down);
   CHECK(is_lost({dead}));
   CHECK(is_lost({dead, edge_node("b", {"internal"})}));
   CHECK_FALSE(is_lost({dead, edge_node("b")}));
