@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "base/io/firewall/obstacle.hpp"
 #include "base/text.hpp"
 
 namespace muster::daemon::self_test {
@@ -47,7 +48,10 @@ void Results::check_health(HealthReport& report, bool forward_accept) const {
   bool host_vip_fails = false;
   Gate gate = Gate::open;
   for (const auto& [path, entry] : entries_) {
-    const bool closes_gate = path != Path::container_vip || !forward_accept;
+    // Missing masquerading is not a block: a rollout that changes lb.outside can cause it.
+    const bool lacks_masquerading =
+        entry.check.detail.find(firewall::kMasqueradingFix) != std::string::npos;
+    const bool closes_gate = path != Path::container_vip || !forward_accept || lacks_masquerading;
     if (entry.check.outcome != Outcome::failed) {
       // Other paths can stay untested on a healthy node, for example without traffic.
       const bool is_missing = path == Path::host_vip && entry.check.outcome != Outcome::passed;

@@ -1,5 +1,6 @@
 #include <doctest/doctest.h>
 
+#include "base/io/firewall/obstacle.hpp"
 #include "daemon/self_test/results.hpp"
 
 namespace muster::daemon::self_test {
@@ -66,6 +67,18 @@ TEST_CASE("blocked containers close the gate only without lb.forward_accept") {
       CHECK((report.findings.front().gate == Gate::open) == is_exempt);
     }
   }
+}
+
+TEST_CASE("containers without masquerading close the gate despite lb.forward_accept") {
+  const std::string detail = std::string{"no rule masquerades them; "} + firewall::kMasqueradingFix;
+  Results results;
+  for (unsigned i = 0; i < Results::kFailuresBeforeProblem; ++i) {
+    results.record({{Path::container_vip, Check::failure(detail)}}, kFirstRound);
+  }
+  HealthReport report;
+  results.check_health(report, true);
+  REQUIRE(report.findings.size() == 1);
+  CHECK(report.findings.front().gate == Gate::closed);
 }
 
 TEST_CASE("a self-test path that cannot run or no longer exists is no problem") {
