@@ -189,6 +189,9 @@ std::string gate_path(TimePoint start) {
   return "/v1/status?max_check_age_ms=" + std::to_string(age.count());
 }
 
+/// With the largest age, the daemon runs only the checks that have no result since its last reload.
+constexpr const char* kAnyCheckAgePath = "/v1/status?max_check_age_ms=4294967295";
+
 bool is_unfinished_check(const std::string& cause) {
   return cause.ends_with(" check has not finished yet");
 }
@@ -222,7 +225,7 @@ int wait_for_node(const Target& target, unsigned seconds) {
   const TimePoint start = Clock::now();
   const TimePoint deadline = start + std::chrono::seconds{seconds};
   for (;; std::this_thread::sleep_for(kRetryInterval)) {
-    const auto response = ask_daemon(target, gate_path(start));
+    const auto response = ask_daemon(target, seconds == 0 ? kAnyCheckAgePath : gate_path(start));
     const bool is_last = Clock::now() >= deadline;
     if (!response && is_last) return complain(response.error().line);
     if (!response) continue;
@@ -231,7 +234,7 @@ int wait_for_node(const Target& target, unsigned seconds) {
         api::Strings{"the daemon still runs version " + node.version +
                      "; restart it, but only if `muster check-config` succeeds"});
     if (!causes.empty() && !is_last) continue;
-    // `--wait 0` does not wait for a fault to end, but it needs current results too.
+    // `--wait 0` does not wait for a fault to end, but it needs results for the current settings.
     const bool awaits_checks = !causes.empty() && std::ranges::all_of(causes, is_unfinished_check);
     if (seconds == 0 && awaits_checks && Clock::now() < start + kCheckTimeout) continue;
     target.json ? print_json(*response) : print(show_status(node));

@@ -243,6 +243,15 @@ def test_gate_accepts_no_check_from_before_a_reload(directory):
         assert muster("status", "--wait", 0).returncode == 3
 
 
+def test_gate_without_a_waiting_time_reuses_the_checks_since_the_reload(directory):
+    with forwarding_daemon(directory, Behavior()) as (_, reload), Upstream(upstreams.SERVERS[1], {}) as server:
+        reload(f'dns.zones."corp.example" = ["{server.address}"]')
+        check_gate_passes()
+        server.behavior = Behavior(silent=True)  # another probe would take 5 s, and fail
+        muster("status", "--wait", 0, check=True)
+        check_gate_fails("upstream")
+
+
 def test_gate_waits_for_haproxy_unless_marathon_is_down(namespaces, directory):
     config = (f'mesos.masters = "http://127.0.0.1:5050"\nnode.address = "127.0.0.1"\nlb.enabled = false\ndns.enabled = false\n'
               f'state.directory = ""\ncontrol.socket = ""\nedge.groups = ["external"]\nedge.directory = "{directory}/edge"\n'
