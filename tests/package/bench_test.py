@@ -183,7 +183,7 @@ def test_pages_and_chart_match_the_published_results(tmp_path):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
     page, summary, readme, published = (shutil.copy(SOURCE / name, tmp_path / name) for name in names)
     run(SOURCE / "bench/report", "--partial", "--results", published, "--page", page, "--summary", summary, "--readme", readme, check=True)
-    for name in [*names, "docs/reference/performance.svg"]:
+    for name in [*names, "docs/reference/performance.svg", "docs/reference/slow-task.svg"]:
         assert (tmp_path / name).read_text() == (SOURCE / name).read_text(), "run bench/report instead of editing figures"
 
 
