@@ -122,11 +122,9 @@ std::vector<StatsRow> parse_stats(std::string_view response) {
       const std::string_view cell = cells[std::string{"hrsp_"} + name];
       if (!cell.empty()) counts.responses.emplace(name, number(cell));
     }
-    if (!counts.responses.empty()) {  // TrafficCounters derives unanswered requests from these
-      counts.responses.emplace("other", number(cells["hrsp_other"]));
-      counts.responses.emplace("denied", number(cells["dresp"]));
-      counts.responses.emplace("aborted", number(cells["cli_abrt"]));
-    }
+    counts.other_responses = number(cells["hrsp_other"]);
+    counts.denied_responses = number(cells["dresp"]);
+    counts.client_aborts = number(cells["cli_abrt"]);
     all.push_back(std::move(counts));
   }
   return all;

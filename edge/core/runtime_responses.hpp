@@ -49,6 +49,9 @@ struct StatsRow {
   std::uint64_t response_milliseconds = 0;         // the mean of the last 1,024
   std::uint64_t redispatches = 0;                  // retries on another server
   std::optional<Endpoint> address = {};            // of a server
+  std::uint64_t other_responses = 0;  // without a status, or with one outside the classes
+  std::uint64_t denied_responses = 0;
+  std::uint64_t client_aborts = 0;
   friend bool operator==(const StatsRow&, const StatsRow&) = default;
 };
 std::vector<StatsRow> parse_stats(std::string_view response);

@@ -18,20 +18,15 @@ std::uint64_t failures_of(const StatsRow& row) {
 /// HAProxy denies it without a status; see kRepeatLimitLine. In contrast, the operator's denials
 /// have a status, and a request that the client aborts is not denied.
 void add_responses(const StatsRow& last, const StatsRow& now, TrafficTotals& total) {
-  const auto increase = [&](const std::string& name) {
-    const auto count = [&](const StatsRow& row) {
-      const auto found = row.responses.find(name);
-      return found == row.responses.end() ? 0 : found->second;
-    };
-    return growth(count(last), count(now));
-  };
-  for (const auto& [name, count] : now.responses) {
-    if (name.ends_with("xx")) total.responses[name] += increase(name);
+  for (const auto& [code, count] : now.responses) {
+    const auto before = last.responses.find(code);
+    total.responses[code] += growth(before == last.responses.end() ? 0 : before->second, count);
   }
-  const std::uint64_t without_status = increase("other");
-  const std::uint64_t aborted = increase("aborted");
+  const std::uint64_t without_status = growth(last.other_responses, now.other_responses);
+  const std::uint64_t denied = growth(last.denied_responses, now.denied_responses);
+  const std::uint64_t aborted = growth(last.client_aborts, now.client_aborts);
   if (without_status > aborted) {
-    total.responses["5xx"] += std::min(increase("denied"), without_status - aborted);
+    total.responses["5xx"] += std::min(denied, without_status - aborted);
   }
 }
 
