@@ -42,7 +42,7 @@ muster_pytest("api: blocking queries, deployments and the example programs" e2e/
 muster_pytest("diagnosis: all commands give the same reason for an incident" e2e/cli/incidents_test.py TIMEOUT 900)
 muster_pytest("diagnosis: failing apps are named on every node" e2e/cli/app_health_test.py SELECT "not prometheus")
 muster_pytest("diagnosis: the verdict on an app agrees with its clients" e2e/cli/app_verdict_test.py TIMED)
-muster_pytest("diagnosis: an app fails with the edge nodes of its own group" e2e/cli/ingress_verdict_test.py)
+muster_pytest("diagnosis: an app fails if no edge node serves its group" e2e/cli/ingress_verdict_test.py)
 muster_pytest("diagnosis: an app that waits for its dependency has not failed" e2e/marathon/launch_queue_test.py)
 muster_pytest("diagnosis: trace accepts URLs, host names and task addresses" e2e/cli/trace_forms_test.py)
 muster_pytest("diagnosis: requests read only the apps and VIPs that they show" e2e/cli/request_scope_test.py)

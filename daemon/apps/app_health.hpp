@@ -37,7 +37,7 @@ struct AppRecord {
   TimePoint assessed_at = {};
 
   const AppFinding& verdict() const;
-  /// Returns nothing unless the verdict is a fault.
+  /// Returns the age of the fault, or nothing if the app is neither degraded nor failed.
   api::Age fault_seconds() const;
 };
 using AppRecords = std::map<std::string, AppRecord>;  // by app ID

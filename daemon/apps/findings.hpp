@@ -11,7 +11,7 @@
 #include "base/task.hpp"
 #include "base/time.hpp"
 
-// Findings and their reasons. Every verdict is made of these types, and becomes JSON last.
+// Findings and their reasons. Health rules use these types, and only the API converts them to JSON.
 namespace muster::daemon {
 
 using TaskList = std::vector<std::shared_ptr<const Task>>;
@@ -103,7 +103,7 @@ struct AppFinding {
 api::Diagnosis to_api(const AppFinding& finding);
 AppFinding from_api(const api::Diagnosis& diagnosis);
 
-/// The most serious finding comes first, and is the verdict.
+/// The most serious finding comes first, and determines the status.
 using FindingList = std::vector<AppFinding>;
 /// Inserts the finding after those that are at least as serious.
 void insert_finding(AppFinding finding, FindingList& findings);

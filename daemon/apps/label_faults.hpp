@@ -18,10 +18,10 @@ class MesosModule;
 /// Returns the groups of all HAPROXY_GROUP and HAPROXY_{n}_GROUP labels.
 std::set<std::string> edge_groups_of(const TaskList& tasks);
 
-/// Returns the verdict on a label that the Mesos parser has ignored.
+/// Explains why the Mesos parser has ignored a label.
 AppFinding diagnose_label(const mesos::LabelErrors::Error& error);
 AppFinding diagnose_rejected_vip(const std::string& vip, const std::string& why);
-/// Returns the verdict on the tasks' HAPROXY_GROUP, if edge nodes serve these groups.
+/// Checks the tasks' HAPROXY_GROUP against the groups that the edge nodes serve.
 AppFinding diagnose_edge_group(const TaskList& tasks, const std::set<std::string>& served);
 
 /// Finds the apps with a label that this node ignores. The cost of list() is proportional to the

@@ -51,8 +51,8 @@ class AppDiagnosis {
     for (const api::AppPart& part : input_.parts) {
       for (const api::Diagnosis& label : part.labels) add(from_api(label));
     }
-    // The verdict counts unless the node's state may be outdated. The other findings replace a
-    // verdict with the same reason, because they name the instances.
+    // The recorded status is ignored if the node's state may be outdated. A finding with the same
+    // reason replaces it, because that finding names the instances.
     const AppFinding& verdict = input_.record.verdict();
     const bool has_verdict = verdict.is_fault() && input_.node.problems.empty();
     if (has_verdict && group_of(verdict.reason) == ReasonGroup::missing_tasks) add_once(verdict);

@@ -34,7 +34,7 @@ struct DiagnosisInput {
   AppRecord record = {};
 };
 
-/// Extends the verdict of the app's record with the findings of this request, which have no delay.
+/// Combines the app's recorded status with this request's findings, which apply without a delay.
 api::App diagnose_app(const DiagnosisInput& input);
 
 }  // namespace muster::daemon

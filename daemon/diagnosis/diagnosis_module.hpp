@@ -52,7 +52,7 @@ class DiagnosisModule final : public Module {
   asio::awaitable<Reply> complete_app(DiagnosisInput input, bool probe);
   asio::awaitable<Reply> complete_vips(DiagnosisInput input, bool probe);
 
-  /// Probes the backends, and asks the host of the first failing one for the cause.
+  /// Probes the backends, and queries the host of the first failing one for the cause.
   asio::awaitable<void> probe_and_inspect(DiagnosisInput* input);
   void inspect_port(const std::string& argument, const ClusterQueries::Respond& respond);
 

@@ -12,7 +12,7 @@ namespace muster::daemon {
 struct EdgeNode : Member {
   std::vector<std::string> groups;  // its `edge.groups`; empty if they are unknown
 
-  /// Returns true if its ingress was serving when the node was last heard.
+  /// Returns true if the node's latest gossip update says that its ingress serves.
   bool was_serving() const;
   /// Returns true if the node is known to have one of these groups, or all groups.
   bool has_any_group(const std::set<std::string>& wanted) const;

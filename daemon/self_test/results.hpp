@@ -54,7 +54,7 @@ class Results {
   /// Returns true if a failure still needs confirmation, so that the next round should start soon.
   bool has_unconfirmed_failure() const;
   /// With `lb.forward_accept`, no setting of muster can unblock containers, and the block may be
-  /// deliberate. It then leaves the gate open.
+  /// deliberate. Such a block leaves the gate open. Missing masquerading still closes it.
   void check_health(HealthReport& report, bool forward_accept = false) const;
 
  private:

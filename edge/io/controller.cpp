@@ -217,7 +217,7 @@ bool Edge::Controller::is_large() const {
 }
 
 /// Runs `work`, on the worker thread if there are many apps. The API reads apps_ and proxy_
-/// meanwhile, so `work` must not modify them, and proxy_ must be frozen.
+/// concurrently, so `work` must not modify them, and proxy_ must be frozen.
 asio::awaitable<void> Edge::Controller::compute(std::function<void()> work) {
   if (!is_large()) co_return work();
   auto working = on_worker<void>(worker_, std::move(work));

@@ -1,4 +1,4 @@
-"""An app fails when the edge nodes of its own group cannot serve it."""
+"""An app fails if no edge node in its HAPROXY_GROUP can serve it."""
 
 import pytest
 

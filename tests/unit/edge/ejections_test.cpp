@@ -62,7 +62,7 @@ TEST_CASE(
   EjectionRig rig{"/web"};
   CHECK(rig.seconds_ejected(ProbeResult::timed_out) == 600);
   CHECK(rig.seconds_ejected(ProbeResult::timed_out, 5) == 5);
-  CHECK(rig.seconds_ejected(ProbeResult::unreachable) == 600);  // ARP has failed meanwhile
+  CHECK(rig.seconds_ejected(ProbeResult::unreachable) == 600);  // ARP fails by now
   CHECK(rig.seconds_ejected(ProbeResult::timed_out, 5) == 5);
   CHECK(rig.seconds_ejected(ProbeResult::accepted) == 0);
   CHECK(rig.seconds_ejected(ProbeResult::timed_out, 5) == 5);
