@@ -169,6 +169,8 @@ void Monitor::choose_subjects(TimePoint now, Outbox& out) {
     if (entry != nullptr && !entry->alive() && entry->status != MemberStatus::left) {
       ++lost_since_heard_;
     }
+    // This response rules out a firewall, even if the host fails before its next probe.
+    if (it->second.host_answers) hosts_[it->first].answered = true;
     silent_since_.erase(it->first);
     it = subjects_.erase(it);
   }
