@@ -40,11 +40,12 @@ bool CulpritSearch::release_next() {
   return true;
 }
 
-void CulpritSearch::retry_app_culprits() {
+bool CulpritSearch::retry_app_culprits() {
   ConfigItems apps = culprits_;
   std::erase_if(apps, [](const ConfigItem& item) { return item.kind == ConfigItem::Kind::file; });
   for (const ConfigItem& item : apps) culprits_.erase(item);
   withhold(apps);
+  return !apps.empty();
 }
 
 bool CulpritSearch::is_withheld(const ConfigItem& item) const {

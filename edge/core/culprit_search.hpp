@@ -45,7 +45,8 @@ class CulpritSearch {
   bool release_next();
   /// Gives the culprits that are not files another trial, because a file may have been the actual
   /// cause. They form the last batch, so that their failure is not blamed on a changed file.
-  void retry_app_culprits();
+  /// Returns true if there were any.
+  bool retry_app_culprits();
 
   bool is_withheld(const ConfigItem& item) const;
   bool is_culprit(const ConfigItem& item) const { return culprits_.contains(item); }

@@ -30,9 +30,8 @@ void Recovery::record_exclusion() noexcept {
   if (failure_) failure_->explained = true;
 }
 
-void Recovery::record_changed_files() {
-  search_.retry_app_culprits();
-  batch_loaded_ = false;
+void Recovery::record_changed_files(bool has_new_text) {
+  if (search_.retry_app_culprits() || has_new_text) batch_loaded_ = false;
   record_exclusion();
 }
 

@@ -60,7 +60,9 @@ class Recovery {
 
   const CulpritSearch& search() const noexcept { return search_; }
   /// Notes that the files in edge.d have changed, which may have been the actual cause.
-  void record_changed_files();
+  /// A new text must load before the next batch, or it would be a suspect too. A referenced file
+  /// is never a suspect, and may change too often for the search to wait for it.
+  void record_changed_files(bool has_new_text);
 
  private:
   struct Failure {

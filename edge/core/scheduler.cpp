@@ -256,12 +256,12 @@ void Scheduler::apply_selection(FileSelection selection, bool references_changed
   due_.file_retry =
       selection.rejected.empty() ? TimePoint::max() : now + options_.rejected_retry_interval;
   if (!selection.validated) due_.file_retry = now;
-  if (selection.active != files_.active() || selection.reload_blocker != status_.reload_blocker ||
-      references_changed) {
+  const bool has_new_text = selection.active != files_.active();
+  if (has_new_text || selection.reload_blocker != status_.reload_blocker || references_changed) {
     files_.activate(std::move(selection.active));
     status_.reload_blocker = std::move(selection.reload_blocker);
     valid_sections_.clear();
-    recovery_.record_changed_files();
+    recovery_.record_changed_files(has_new_text);
   }
   status_.line_problems = std::move(selection.line_problems);
   for (const auto& [file, what] : status_.line_problems) {

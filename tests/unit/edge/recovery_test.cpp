@@ -136,5 +136,30 @@ TEST_CASE("edge recovery: a batch is released only after the previous configurat
   CHECK(recovery.release_next(true));
 }
 
+TEST_CASE("edge recovery: a changed list does not delay the search, but an edited file does") {
+  struct Row {
+    const char* name;
+    ConfigItems failed;  // a single item is the culprit, and several are withheld
+    bool has_new_text;
+    bool is_released;
+  };
+  const ConfigItems two{section_named("a"), section_named("b")};
+  for (const Row& row :
+       std::vector<Row>{{"a changed list", two, false, true},
+                        {"an edited file", two, true, false},
+                        {"a list loads before a culprit", {section_named("a")}, false, false}}) {
+    INFO(std::string{row.name});
+    Recovery recovery;
+    recovery.record_written(row.failed);
+    recovery.record_failed_reload();
+    recovery.resolve([](const ConfigItem&) { return false; });
+    recovery.record_successful_reload();
+    recovery.record_changed_files(row.has_new_text);
+    CHECK(recovery.release_next(false) == row.is_released);
+    recovery.record_successful_reload();
+    CHECK(recovery.release_next(false));
+  }
+}
+
 }  // namespace
 }  // namespace muster::edge
