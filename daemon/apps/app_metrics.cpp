@@ -62,7 +62,7 @@ void AppMetrics::update(const AppRecords& apps, const std::string& node,
     const auto& [app, record] = *entry;
     add_series(usable, app, record.usable);
     add_series(wanted, app, record.wanted);
-    // The fault of an edge node can be the most serious one, but must not end the app's alerts.
+    // An edge node has its own alerts, and its fault must not end those of the app.
     const auto fault = std::ranges::find_if(
         record.findings, [](const AppFinding& finding) { return finding.reason != Reason::edge; });
     if (fault != record.findings.end() && fault->needs_alert()) {

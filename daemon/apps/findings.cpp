@@ -132,8 +132,7 @@ std::string_view condition_text(Reason reason) noexcept {
 }
 
 bool AppFinding::needs_alert() const noexcept {
-  // An edge node has its own alerts.
-  return reason != Reason::edge && severity >= traits_of(reason).alerts_from;
+  return severity >= traits_of(reason).alerts_from;
 }
 
 api::Diagnosis to_api(const AppFinding& finding) {
