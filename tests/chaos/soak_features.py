@@ -14,6 +14,9 @@ from testkit.policy import ALLOWED
 
 FAULTY_NODES = (3, 4)
 MAX_CONTAINERS = 7
+# How long a connection that a flush has let in may stay open; see "Denied connections" in docs/guides/policy.md.
+RESET_SECONDS = 3  # the daemon can need two of its one-second ticks, plus the time of the search
+STARTUP_SECONDS = 10
 
 
 class FeatureSoak:
@@ -22,6 +25,8 @@ class FeatureSoak:
     def __init__(self, cluster, rng, fail):
         self._cluster, self._rng, self._fail = cluster, rng, fail
         self.ingress_outages, self._overlay_outages, self._policy_outages = Outages(), Outages(), Outages()
+        self._reset_periods = Outages()
+        self.restart_times = {}  # of each node's daemon, on the monotonic clock
         self.faults = {self.scale_containers: 4, self.reload_haproxy: 2, self.kill_haproxy: 1, self.delete_overlay_state: 1,
                        self.block_direct_routes: 1}
 
@@ -72,6 +77,9 @@ class FeatureSoak:
         with self._policy_outages.record():
             self._cluster.sh(node, "nft flush ruleset")
             self._wait(f"the containers of node {node} are closed", lambda: caller.connect_to(server) != ALLOWED)
+        # No other fault starts in this period, because a stopped daemon cannot reset a connection.
+        with self._reset_periods.record():
+            time.sleep(RESET_SECONDS + max(0, self.restart_times.get(node, 0) + STARTUP_SECONDS - time.monotonic()))
 
     # Checks
 
@@ -82,10 +90,12 @@ class FeatureSoak:
     def check_clients(self):
         """Checks the clients after traffic() has ended. Returns, for each kind, the numbers of all and of unwanted outcomes."""
         counts = {}
+        # Only established connections may outlast the repair.
+        forbidden = [event for event in passed_connections(self._forbidden) if event["kind"] != "kept" or self._reset_periods.unaffected([event])]
         for name, traffic, unwanted, outages, problem in (
                 ("ingress", self._ingress, failed_requests(self._ingress), self.ingress_outages, "failed"),
                 ("overlay", self._allowed, failed_requests(self._allowed), self._overlay_outages, "failed"),
-                ("forbidden", self._forbidden, passed_connections(self._forbidden), self._policy_outages, "passed")):
+                ("forbidden", self._forbidden, forbidden, self._policy_outages, "passed")):
             if unexplained := outages.unaffected(unwanted):
                 self._fail(f"{len(unexplained)} {name} connections {problem} while no fault allowed that: {unexplained[:5]}")
             if errors := traffic.events("client"):
