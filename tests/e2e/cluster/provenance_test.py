@@ -193,7 +193,8 @@ def test_node_with_old_state_revives_no_task(nodes, recovering):
 @pytest.mark.parametrize("keeps_state, answers_calls, has_masters", [(False, True, True), (True, False, True), (True, True, False)],
                          ids=["without_state", "calls_denied", "without_masters"])
 def test_moved_host_that_keeps_its_agent_id_does_not_merge_clusters(nodes, keeps_state, answers_calls, has_masters):
-    production, staging = nodes.master(5050, "production", answers_calls), nodes.master(5051, "staging", answers_calls)
+    # A tie goes to the lowest leader ID, which must not be what keeps the production nodes in their cluster.
+    production, staging = nodes.master(5050, "2-production", answers_calls), nodes.master(5051, "1-staging", answers_calls)
     production.tasks, staging.tasks = {"web.production": 31000}, {"web.staging": 32000}
     staging.agent_ids[1] = production.agent_ids[1]
     moved = 13
@@ -232,8 +233,10 @@ def test_moved_host_that_keeps_its_agent_id_does_not_merge_clusters(nodes, keeps
     nodes.stop(publisher)
     production.fail_over()
     production.tasks["web.new"] = 31001
+    # Masters that reject GET_MASTER cannot name their leader, so only gossip.join identifies the cluster.
+    join = (11, 12, moved) if answers_calls else (11, 12)
     with production.pause:
-        nodes.start(publisher, production, (11, 12, moved))
+        nodes.start(publisher, production, join)
         wait_until(lambda: knows_staging_publisher(publisher), "the restarted node knows that publisher", interval=0.05)
     wait_until(lambda: check_separation() and all("web.new" in nodes.tasks(node) for node in (11, 12)), "production gets updates", interval=0.1)
     nodes.wait_for_tasks(staging, 21, moved)
