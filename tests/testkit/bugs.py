@@ -7,8 +7,8 @@
 
 import pathlib
 
-from .programs import run
-from .skips import require_programs
+from .programs import MUSTER, run
+from .skips import require_programs, skip
 
 MESSAGE = "injected bug"
 _SOURCE = r"""
@@ -73,6 +73,14 @@ extern "C" size_t fwrite(const void* data, size_t size, size_t count, FILE* file
   return REAL(fwrite)(data, size, count, file);
 }
 """
+
+
+def require_replaceable_allocator() -> None:
+    """BUG_QUERY replaces operator new. Clang links ASan's into the program, where it takes precedence over LD_PRELOAD."""
+    require_programs("nm")
+    symbols = run("nm", "--dynamic", "--defined-only", MUSTER, check=True).stdout.split()
+    if "__asan_init" in symbols:
+        skip("the allocator of a statically linked ASan cannot be replaced")
 
 
 def build_library(directory: pathlib.Path) -> pathlib.Path:

@@ -41,6 +41,7 @@ def test_exception_in_an_event_loop_is_logged_and_aborts(node, directory, thread
 
 @pytest.mark.parametrize("transport", ["+notcp", "+tcp"])
 def test_exception_in_a_dns_query_affects_only_that_query(node, transport):
+    bugs.require_replaceable_allocator()
     # A connection's first read can precede the allocation of the server's idle timer, which belongs to no query.
     # The poisoned query is therefore the second on its connection.
     dig("poison.example.org", transport, "+keepopen", "leader.mesos")
