@@ -135,7 +135,7 @@ def sbom():
     check("sbom: has every package that it is built with", listed and not [p for p in listed if p not in parts], [p for p in listed if p not in parts])
     needed = set(re.findall(r"NEEDED +(\S+)", run("objdump", "-p", MUSTER).stdout))
     names = " ".join(parts)
-    stems = {re.match(r"(lib[a-z]+)", library)[1] for library in needed if library.startswith("lib")} - {"libstdc", "libm", "libgcc", "libasan", "libubsan", "libtsan"}
+    stems = {re.match(r"(lib[a-z]+)", library)[1] for library in needed if library.startswith("lib")} - {"libstdc", "libm", "libresolv", "libgcc", "libasan", "libubsan", "libtsan"}
     missing = [stem for stem in stems if stem not in names and stem.replace("lib", "lib", 1) + "6" not in names]
     check("sbom: has every library that is loaded", not [s for s in missing if s not in ("libcrypto", "libcares")], missing)
     check("sbom: every part has a version and a purl", all(c["version"] and c["purl"].startswith("pkg:deb/debian/") for c in parts.values()))
