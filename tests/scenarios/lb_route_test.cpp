@@ -182,7 +182,9 @@ TEST_CASE("unresponsive backends are detected even if conntrack events are disab
   const auto one = net.serve("10.2.0.1:8080");
   net.node.shell("sysctl -qw net.netfilter.nf_conntrack_events=0");
   net.backends.shell(drop_packets_to("10.2.0.2"));
-  Node node{net.node};
+  BalancerOptions options;
+  options.ipvs_scheduler = "wrr";  // wlc avoids the backend after one attempt, too few to eject it
+  Node node{net.node, options};
   node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
   node.add(task("2", {literal("11.0.0.1", 80)}, {"10.2.0.2:8080"}));
   CHECK(eventually([&] {
