@@ -1,5 +1,5 @@
 muster_test(network_core_test LABEL unit PARSERS
-  SOURCES unit/network/address_request_test.cpp unit/network/bgp_test.cpp unit/network/container_dns_test.cpp
+  SOURCES unit/network/address_request_test.cpp unit/network/bgp_test.cpp unit/network/container_dns_test.cpp unit/network/container_labels_test.cpp
     unit/network/cni_test.cpp unit/network/dcos_overlay_test.cpp unit/network/files_test.cpp unit/network/tunnel_plan_test.cpp
     unit/network/policy_test.cpp unit/network/previous_ranges_test.cpp unit/network/direct_routes_test.cpp unit/network/path_selector_test.cpp
   DEPENDS muster::network::core)
