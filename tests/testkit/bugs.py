@@ -76,7 +76,7 @@ extern "C" size_t fwrite(const void* data, size_t size, size_t count, FILE* file
 
 
 def require_replaceable_allocator() -> None:
-    """BUG_QUERY replaces operator new. Clang links ASan's into the program, where it takes precedence over LD_PRELOAD."""
+    """Skips if the program contains the ASan runtime, whose operator new overrides the one that BUG_QUERY preloads."""
     require_programs("nm")
     symbols = run("nm", "--dynamic", "--defined-only", MUSTER, check=True).stdout.split()
     if "__asan_init" in symbols:

@@ -193,7 +193,7 @@ def test_node_with_old_state_revives_no_task(nodes, recovering):
 @pytest.mark.parametrize("keeps_state, answers_calls, has_masters", [(False, True, True), (True, False, True), (True, True, False)],
                          ids=["without_state", "calls_denied", "without_masters"])
 def test_moved_host_that_keeps_its_agent_id_does_not_merge_clusters(nodes, keeps_state, answers_calls, has_masters):
-    # A tie goes to the lowest leader ID, which must not be what keeps the production nodes in their cluster.
+    # A tie goes to the lowest leader ID. Staging has it, so that a tie fails the test.
     production, staging = nodes.master(5050, "2-production", answers_calls), nodes.master(5051, "1-staging", answers_calls)
     production.tasks, staging.tasks = {"web.production": 31000}, {"web.staging": 32000}
     staging.agent_ids[1] = production.agent_ids[1]
