@@ -66,6 +66,10 @@ void report_worst_problem(const EdgeHealth& edge, HealthReport& report) {
     report.warn("edge", "The ingress cannot apply some lines of " +
                             first_names(edge.files_with_ignored_lines) +
                             " in edge.d; run `muster edge` for details");
+  } else if (edge.is_retrying) {
+    report.warn("edge",
+                "The ingress configuration is out of date: muster is retrying changes that HAProxy "
+                "failed to load; see `journalctl -u muster-edge` for the cause");
   }
 }
 

@@ -28,6 +28,7 @@ struct EdgeHealth {
   bool is_scheduler_unreachable = false;
   std::set<std::string> unenforced_rule_files = {};  // HAProxy serves without their access rules
   bool is_at_connection_limit = false;
+  bool is_retrying = false;  // see edge::HaproxyStatus
 };
 
 /// Reports the most serious problem of the ingress, and the rejected files in edge.d.

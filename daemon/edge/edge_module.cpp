@@ -380,6 +380,7 @@ void EdgeModule::check_health(HealthReport& report) {
   health.access_rules_error = access_rules_error(*edge_);
   health.unenforced_rule_files = edge_->proxy().settings().closed_at_start;
   health.is_at_connection_limit = status.is_at_connection_limit;
+  health.is_retrying = status.is_retrying;
   health.has_closed_rules = !edge_->closed_rule_files().empty();
   health.is_scheduler_unreachable = scheduler_.connection() == Scheduler::Connection::unreachable;
   check_edge(health, report);

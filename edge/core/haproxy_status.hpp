@@ -32,6 +32,9 @@ struct HaproxyStatus {
   std::map<std::string, std::string> rejected_files;  // in edge.d, with the reason
   std::vector<LineProblem> line_problems;             // in the other files
   std::string reload_blocker;                         // see FileSelection
+  /// Changes from a failed reload or start are waiting for another reload. They are not in force,
+  /// although they are neither excluded nor named in `error`.
+  bool is_retrying = false;
 };
 
 }  // namespace muster::edge

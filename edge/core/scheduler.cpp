@@ -460,6 +460,7 @@ void Scheduler::follow_reload(TimePoint now) {
     return then(Step::poll_master);
   report(Event::Kind::reloaded, reloads_.in_progress()->reason);
   end_reload({}, now);
+  status_.is_retrying = false;
   if (runs_written_config()) record_loaded_config();
   if (recovery_.record_successful_reload()) apply_search_state();
 }
@@ -540,20 +541,22 @@ void Scheduler::resolve_failure(TimePoint now) {
   }
   if (!resolution.retry) return;
   if (status_.responsive) status_.error.clear();
+  status_.is_retrying = true;
   reloads_.reset_backoff(now);
 }
 
 /// Releases the next batch just before a reload is possible, which keeps untested items on disk for
 /// as short a time as possible.
 void Scheduler::continue_search(TimePoint now) {
-  if (reloads_.is_paused(now)) return;
   const bool settled = status_.pending_reload.empty() && !settings_stale_ && !writing_ &&
                        !proxy_.has_structural_changes();
-  if (recovery_.release_next(settled)) apply_search_state();
+  if (settled) status_.is_retrying = false;
+  if (!reloads_.is_paused(now) && recovery_.release_next(settled)) apply_search_state();
 }
 
 /// Makes validation apply the search's current exclusions.
 void Scheduler::apply_search_state() {
+  status_.is_retrying = true;
   reloads_.withdraw();
   invalidate_settings();
   proxy_.retry_excluded();

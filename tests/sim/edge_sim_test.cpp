@@ -54,6 +54,7 @@ class Simulation {
 
   const std::string& history() const { return host_.history; }
   const std::string& error() const { return daemon_->status().error; }
+  bool is_retrying() const { return daemon_->status().is_retrying; }
   EdgeHost& host() { return host_; }
 
   void restrict_first_app(std::string_view network) {
@@ -84,6 +85,7 @@ class Simulation {
     restarted.start(host_.disk);
     require_declared_state(restarted, host_.disk);
     REQUIRE(error().empty());
+    REQUIRE(!is_retrying());
   }
 
   void run_for(Duration time) {
@@ -247,6 +249,22 @@ TEST_CASE("edge simulation: a valid file is loaded while an app is excluded for 
   simulation.require_convergence(1);
   simulation.host().operator_files.current["global.cfg"] = "maxconn 500\n";
   simulation.require_convergence(1);
+}
+
+TEST_CASE("edge simulation: a retry is reported only after a failed reload") {
+  for (const std::string_view network :
+       std::array<std::string_view, 3>{"192.168.0.0/24", kInvalidNetwork, kUnloadableNetwork}) {
+    Simulation simulation{1};
+    INFO(simulation.history());
+    simulation.restrict_first_app(network);
+    bool has_retried = false;
+    for (Duration elapsed{}; elapsed < 30s; elapsed += kTick) {
+      simulation.run_for(kTick);
+      has_retried |= simulation.is_retrying();
+    }
+    CHECK(has_retried == (network == kUnloadableNetwork));
+    CHECK(!simulation.is_retrying());
+  }
 }
 
 TEST_CASE("edge simulation: the error of a slow reload lasts until HAProxy is up to date") {

@@ -32,6 +32,8 @@ def test_bisection_excludes_only_the_file_that_prevents_the_start():
         wait_for_app("dedicated.test")
         wait_until(lambda: blames_only(node, "global.cfg"), "bisection blames the file", interval=0.2)
         assert process.poll() is None, "HAProxy exited during the bisection"
+        log = node.daemon.log()
+        assert "problem (edge):" in log and "problem (edge) resolved" not in log, "the status was healthy during the bisection"
 
         node.restart_haproxy_without_daemon()
         wait_for_app("dedicated.test")

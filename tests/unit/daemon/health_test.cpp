@@ -284,6 +284,10 @@ TEST_CASE("each problem kind is reported with its cause") {
        "edge",
        Level::warn,
        {"no space"}},
+      {[](Inputs& p) { p.edge = EdgeHealth{.responsive = true, .is_retrying = true}; },
+       "edge",
+       Level::warn,
+       {"retrying"}},
       {[](Inputs& p) {
          p.edge = EdgeHealth{.responsive = true, .rejected_apps = {"/a", "/b"}};
        },
@@ -542,6 +546,7 @@ TEST_CASE("faults of apps, other nodes and other services leave the gate open") 
   const std::vector<void (*)(Inputs&)> rows{
       [](Inputs& p) { p.vip_outages["web:80"] = {}; },
       [](Inputs& p) { p.edge.rejected_apps = {"/web"}; },
+      [](Inputs& p) { p.edge.is_retrying = true; },
       [](Inputs& p) { p.edge.unavailable_ports = {*Port::from(80)}; },
       [](Inputs& p) { p.gossip->down.hosts = {"10.0.0.3"}; },
       [](Inputs& p) {
