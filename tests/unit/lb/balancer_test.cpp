@@ -12,6 +12,7 @@
 
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/post.hpp>
 #include <doctest/doctest.h>
 
 #include "base/io/cpu_time.hpp"
@@ -49,7 +50,7 @@ struct Fixture {
     REQUIRE(balancer.start().has_value());
   }
   ~Fixture() {
-    group.stop();
+    boost::asio::post(context, [this] { group.stop(); });
     boost::asio::co_spawn(context, group.join(), [](const std::exception_ptr&) {});
     context.restart();
     context.run();
