@@ -185,6 +185,11 @@ TEST_CASE(
   CHECK(eventually(counts));
   REQUIRE(prefers_idle_backend(node, kVip6));
   CHECK(net.node.shell("nft list ruleset | unshare --net nft -f - 2>&1 || true") == "");
+  // nft 1.1.3 would corrupt the masks of this chain if it listed them as raw bytes.
+  for (const std::string family : {"ip", "ip6"}) {
+    const auto rules = net.node.shell("nft list chain " + family + " muster count_connections");
+    CHECK_MESSAGE(rules.find("@th") == std::string::npos, rules);
+  }
   for (const int task : {1, 2}) {
     node.apply(Node::delta_of({changed(with_policy(task, kLeast), with_policy(task, {}))}));
   }

@@ -71,12 +71,24 @@ class CountingWriter : private FlowWriter {
     out_.end();
   }
 
-  /// Loads four bytes, because the kernel evaluates only a mask of that size inline.
-  void match_flags(std::uint8_t flags, std::uint32_t operation, std::uint8_t value) {
+  /// Every packet reaches this match. It loads four bytes, because the kernel evaluates only a mask
+  /// of that size inline. The bits must be adjacent: nft 1.1.3 lists any other mask of raw bytes
+  /// wrongly, and then cannot load the ruleset that it has saved.
+  void match_syn_fin_or_reset() {
     constexpr std::uint32_t kFlagsWordOffset = 12;
     payload(NFT_PAYLOAD_TRANSPORT_HEADER, kFlagsWordOffset, 4, kReg);
-    mask(std::array<std::uint8_t, 4>{0, flags, 0, 0});
-    compare(operation, std::array<std::uint8_t, 4>{0, value, 0, 0});
+    mask(std::array<std::uint8_t, 4>{0, TH_SYN | TH_FIN | TH_RST, 0, 0});
+    compare(NFT_CMP_NEQ, std::array<std::uint8_t, 4>{});
+    match_protocol(Protocol::tcp);
+  }
+
+  /// The protocol comes first, so that nft lists the byte as `tcp flags`.
+  void match_flags(std::uint8_t flags, std::uint32_t operation, std::uint8_t value) {
+    constexpr std::uint32_t kFlagsOffset = 13;
+    match_protocol(Protocol::tcp);
+    payload(NFT_PAYLOAD_TRANSPORT_HEADER, kFlagsOffset, 1, kReg);
+    mask({&flags, 1});
+    compare(operation, {&value, 1});
   }
 
   /// Loads the VIP, the backend and the client's port. A key has at most five fields, so two
@@ -114,8 +126,7 @@ class CountingWriter : private FlowWriter {
   void counting_hook(std::string_view name, std::uint32_t number) {
     hook(name, number, "filter", kCountPriority);
     rule(name, [this] {
-      match_flags(TH_SYN | TH_FIN | TH_RST, NFT_CMP_NEQ, 0);
-      match_protocol(Protocol::tcp);
+      match_syn_fin_or_reset();
       jump(NFT_GOTO, kCountChain);
     });
   }
