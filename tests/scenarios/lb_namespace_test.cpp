@@ -204,6 +204,14 @@ TEST_CASE("a namespace whose file goes is let go of, and dies") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("container namespaces require driver nft");
   const Bypass net;
+  const auto disappears = [&](const std::string& link) {
+    return eventually(
+        [&] { return net.node.shell("ip link show " + link + " 2>/dev/null || true").empty(); });
+  };
+  // After earlier IPVS scenarios, Linux 5.10 can wait "for lo to become free" in one of their
+  // namespaces, and destroys no other. A namespace that muster never saw reveals that.
+  connect({net.node, "control0", "10.9.1.1/24"}, {Netns{}, "eth9", "10.9.1.2/24"});
+  if (!disappears("control0")) MUSTER_EXCEPT_IPVS("the kernel has stopped destroying namespaces");
   std::optional<Netns> container{std::in_place};
   connect({net.node, "peer0", "10.9.0.1/24"}, {*container, "eth9", "10.9.0.2/24"});
   const Folder folder;
@@ -223,16 +231,7 @@ TEST_CASE("a namespace whose file goes is let go of, and dies") {
   folder.remove("c2");
   container.reset();
   const auto began = std::chrono::steady_clock::now();
-  const auto is_gone = [&](const std::string& link) {
-    return net.node.shell("ip link show " + link + " 2>/dev/null || true").empty();
-  };
-  // After earlier IPVS scenarios, Linux 5.10 can wait "for lo to become free" in one of their
-  // namespaces, and destroys no other. A namespace that muster never saw reveals that.
-  connect({net.node, "control0", "10.9.1.1/24"}, {Netns{}, "eth9", "10.9.1.2/24"});
-  if (!eventually([&] { return is_gone("control0"); })) {
-    MUSTER_EXCEPT_IPVS("the kernel has stopped destroying namespaces");
-  }
-  CHECK(eventually([&] { return is_gone("peer0"); }));
+  CHECK(disappears("peer0"));
   const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
   MESSAGE("the veth peer was gone after " << took.count() << " s");
 }
