@@ -10,6 +10,12 @@ std::string first_names(const std::set<std::string>& names) {
   return some_of(std::vector<std::string>{names.begin(), names.end()}, kMaxShown);
 }
 
+std::string list_ports(const std::vector<Port>& ports) {
+  std::string text = ports.size() == 1 ? "port" : "ports";
+  for (const Port port : ports) text += ' ' + std::to_string(port.number());
+  return text;
+}
+
 void report_worst_problem(const EdgeHealth& edge, HealthReport& report) {
   if (!edge.responsive) {
     // HAProxy's first configuration waits for Marathon, whose outage must not close the gate.
@@ -17,8 +23,7 @@ void report_worst_problem(const EdgeHealth& edge, HealthReport& report) {
                 edge.is_scheduler_unreachable ? Gate::open : Gate::closed);
   } else if (!edge.unavailable_ports.empty()) {
     // The gate stays open, because marathon-lb can still have the ports during a migration.
-    std::string ports = edge.unavailable_ports.size() == 1 ? "port" : "ports";
-    for (const Port port : edge.unavailable_ports) ports += ' ' + std::to_string(port.number());
+    const std::string ports = list_ports(edge.unavailable_ports);
     report.fail("edge", "Ingress is down on " + ports + " of this node: " +
                             edge.unavailable_reason + "; check `ss -ltnp` and edge.address");
   } else if (edge.has_closed_rules) {
