@@ -101,6 +101,8 @@ def check_recordings(muster, plugin_binary):
         if "policy_mode" in json.loads((recorded / "network/node.json").read_text()):
             checks.append((check_policy, plugin_binary))
         for check, binary in checks:
+            # The kernel removes a namespace's links asynchronously, and each link occupies an address.
+            wait_until(lambda: b": mu09" not in subprocess.check_output(["ip", "-o", "link"]), "earlier containers are gone")
             with tempfile.TemporaryDirectory() as directory:
                 check(binary, shutil.copytree(recorded, pathlib.Path(directory, "state")))
             print(f"ok      {recorded.parent.name}: {check.__name__}")
