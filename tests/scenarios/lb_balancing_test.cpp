@@ -46,7 +46,8 @@ struct BusyAndIdle {
         while (held.size() < kHeld) {
           Attempt attempt = client.run([vip] { return connect_tcp(at(vip)); });
           if (!attempt.socket) return false;  // a namespace gets its VIPs a moment later
-          held.emplace_back(std::move(*attempt.socket), listener.accept());
+          Socket server = listener.accept_from(*attempt.socket);
+          held.emplace_back(std::move(*attempt.socket), std::move(server));
         }
         return true;
       }));
@@ -114,6 +115,20 @@ TEST_CASE("least_connections: new connections avoid a busy backend") {
       CHECK(std::ranges::none_of(status_of(node, vip).backends, &VipStatus::B::pending));
     }
   }
+}
+
+TEST_CASE("least_connections: a connection counts once although its first SYN is lost") {
+  MUSTER_NEEDS_NETNS();
+  MUSTER_EXCEPT_IPVS("counting rules");
+  const Topology net;
+  net.backends.shell(
+      "nft 'table inet lossy { chain in { type filter hook input priority 0; "
+      "tcp dport 8080 numgen inc mod 1000000 0 counter drop; }; }'");
+  Node node{net.node, {}, weighing_driver()};
+  const BusyAndIdle app{net.backends, node, net.client, kVip6};
+  REQUIRE(net.backends.shell("nft list table inet lossy").find("packets 1 ") != std::string::npos);
+  CHECK(prefers_idle_backend(node, kVip6));
+  app.check_held_connections();
 }
 
 TEST_CASE("least_connections: a container that bypasses the node has its own weights") {

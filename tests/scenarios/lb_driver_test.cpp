@@ -106,7 +106,8 @@ struct Connection {
 Connection connection(const Netns& from, const Endpoint& to, const Socket& listener) {
   Attempt attempt = from.run([&] { return connect_tcp(to); });
   REQUIRE(attempt.error == 0);
-  return {std::move(*attempt.socket), listener.accept()};
+  Socket server = listener.accept_from(*attempt.socket);
+  return {std::move(*attempt.socket), std::move(server)};
 }
 
 Task web(int i) {

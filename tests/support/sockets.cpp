@@ -136,6 +136,15 @@ Socket Socket::accept() const {
   return Socket{fd};
 }
 
+Socket Socket::accept_from(const Socket& client) const {
+  client.send("!");
+  while (ready(fd_, POLLIN, std::chrono::seconds{20})) {
+    Socket server = accept();
+    if (server.receive() == "!") return server;
+  }
+  throw std::runtime_error{"accept: the client's connection did not reach this listener"};
+}
+
 Attempt connect_tcp(const Endpoint& to, std::chrono::milliseconds limit,
                     const std::optional<Endpoint>& from) {
   constexpr int kType = SOCK_STREAM | SOCK_NONBLOCK;

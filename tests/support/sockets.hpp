@@ -28,6 +28,9 @@ class Socket {
   static Socket tcp_listener(const Endpoint& endpoint);
   static Socket udp_bound(const Endpoint& endpoint);
   Socket accept() const;
+  /// Accepts the connection of `client`, which sends one byte for that purpose. Skips the probes
+  /// that muster sends to a backend after a lost SYN.
+  Socket accept_from(const Socket& client) const;
 
   explicit Socket(int fd) : fd_{fd} {}
 
