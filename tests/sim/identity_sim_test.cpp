@@ -91,7 +91,8 @@ TEST_CASE("of two equally old nodes with the same ID, only one yields") {
 }
 
 TEST_CASE("nodes cloned from one image get new IDs, except for one") {
-  sim::for_seeds(1, 6, [](std::uint64_t seed) {
+  // In about 3% of the seeds, two clones choose the same new epoch at the same time.
+  sim::for_seeds(1, 120, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     constexpr std::size_t kNodes = 5;
     Cluster cluster{kNodes, seed};
@@ -115,6 +116,28 @@ TEST_CASE("nodes cloned from one image get new IDs, except for one") {
     cluster.run_for(20s);
     CHECK(renew_conflicting_ids() == 0);
     CHECK(cluster.node(4).core->members().alive() == kNodes);
+  });
+}
+
+TEST_CASE("a node that restarts at another address keeps its ID, even with an earlier epoch") {
+  sim::for_seeds(1, 12, [](std::uint64_t seed) {
+    MUSTER_SHOW_SEED(seed);
+    constexpr std::size_t kNodes = 8;
+    Cluster cluster{kNodes, seed};
+    cluster.check_false_deaths = false;
+    cluster.node(2).epoch = 10;
+    for (std::size_t i = 0; i < kNodes; ++i) cluster.start(i, {0, 1});
+    cluster.run_for(3s);
+    const auto moved = cluster.add({});
+    cluster.node(moved).uid = cluster.node(2).uid;
+    cluster.node(moved).epoch = cluster.node(2).epoch - static_cast<std::uint32_t>(seed % 3);
+    cluster.kill(2);
+    cluster.start(moved, {0, 1});
+    cluster.run_for(12s);
+    CHECK(cluster.node(moved).core->stats().duplicate_ids == 0);
+    const MemberTable& members = cluster.node(5).core->members();
+    CHECK(members.find(cluster.node(moved).uid)->endpoint() == cluster.node(moved).at);
+    CHECK(members.alive() == kNodes);
   });
 }
 
