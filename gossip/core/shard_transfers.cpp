@@ -16,6 +16,12 @@ void ShardTransfers::request(const Endpoint& peer, const std::string& shard) {
   wanted_.insert_or_assign(shard, peer);
 }
 
+void ShardTransfers::cancel_downloads() {
+  full_sync_peer_.reset();
+  wanted_.clear();
+  if (client_) client_->is_canceled = true;
+}
+
 std::optional<TimePoint> ShardTransfers::next_deadline() const {
   if (client_ || (!full_sync_peer_ && wanted_.empty())) return std::nullopt;
   return next_download_;
@@ -78,6 +84,10 @@ std::optional<ShardTransfers::Download> ShardTransfers::on_data(StreamId stream,
 
 ShardTransfers::Download ShardTransfers::receive_chunk(std::span<const std::byte> chunk,
                                                        TimePoint now, Effects& fx) {
+  if (client_->is_canceled) {
+    end_download(now, fx);
+    return {};
+  }
   client_->last_active = now;
   Download download;
   const std::size_t unproven = client_->session.unproven();

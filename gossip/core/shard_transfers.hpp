@@ -34,6 +34,8 @@ class ShardTransfers {
 
   void request(const Endpoint& peer, const std::string& shard);
   void request_all(const Endpoint& peer) { full_sync_peer_ = peer; }
+  /// Forgets all requests. A running download ends at its next chunk, which is not applied.
+  void cancel_downloads();
   /// Starts the next requested download, if it is due.
   void start_download(TimePoint now, Effects&);
   std::optional<TimePoint> next_deadline() const;
@@ -59,6 +61,7 @@ class ShardTransfers {
     SyncClient session;
     std::vector<std::vector<std::byte>> unsent_requests;
     TimePoint last_active{};
+    bool is_canceled = false;
   };
 
   bool is_download(StreamId stream) const { return client_ && client_->stream == stream; }

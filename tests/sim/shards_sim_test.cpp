@@ -209,6 +209,31 @@ TEST_CASE("a node that joins late has 20,000 records within 1 s") {
   check_replicas(cluster);
 }
 
+TEST_CASE("a download does not restore discarded shards, and a later one succeeds") {
+  NetworkOptions network;
+  network.stream_bytes_per_second = 2e6;
+  Cluster cluster{2, 23, network};
+  cluster.start_warm();
+  cluster.begin_publishing(0);
+  for (std::size_t shard = 0; shard < 2000; ++shard) cluster.publish(0, {put(shard, 0, 1, 300)});
+  REQUIRE(cluster.run_until([&] { return cluster.roots_equal(); }, 20s));
+
+  const auto late = cluster.add({});
+  bool accepts_records = true;
+  cluster.node(late).access = [&accepts_records](auto...) { return accepts_records; };
+  cluster.start(late, {0});
+  Gossip& node = *cluster.node(late).core;
+  REQUIRE(cluster.run_until([&] { return node.stats().sync_bytes > 0; }, 5s));
+  REQUIRE(node.shards().records() < 2000);
+  accepts_records = false;
+  node.discard({""}, {});
+  cluster.run_for(3s);
+  CHECK(node.shards().records() == 0);
+
+  accepts_records = true;
+  CHECK(cluster.run_until([&] { return node.shards().records() == 2000; }, 5s));
+}
+
 TEST_CASE("a server dying in the middle of a transfer costs a retry and nothing else") {
   NetworkOptions network;
   network.stream_bytes_per_second = 2e6;
