@@ -159,6 +159,7 @@ TEST_CASE("a node whose network comes up after its daemon brings nobody its old 
       master.remove("t" + std::to_string(i));
       whole.run_for(i == 8 ? 80s : 100ms);
     }
+    whole.run_for(1s);  // the last update may be lost
     REQUIRE(whole.equal(master));
 
     up = false;
