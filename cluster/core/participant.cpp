@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/assert.hpp"
+
 namespace muster::cluster {
 namespace {
 
@@ -61,16 +63,24 @@ Steps Participant::decide(std::span<const Member> members, bool reach, TimePoint
   const bool became_outdated =
       before != standing_.state() && standing_.state() == ReplicaState::outdated;
   if (became_outdated && cluster_.leading() && reach) steps.observe_anew = true;
-  protect_saved_state();
+  if (steps.discard_replica) ++awaited_replicas_;
+  update_record_filter();
   announce(now, steps);
   return steps;
 }
 
 /// During an outage of Mesos, a restarted node names the leader of its outdated peers, so that
 /// drains and static VIPs reach all nodes. Those peers may have tasks that have since ended.
-void Participant::protect_saved_state() {
+void Participant::update_record_filter() {
   if (standing_.state() != ReplicaState::outdated) has_only_saved_state_ = false;
-  cluster_.set_ignores_published(has_only_saved_state_ && choice_.leader().is_known());
+  const bool protects_saved_state = has_only_saved_state_ && choice_.leader().is_known();
+  cluster_.set_ignores_published(protects_saved_state || awaited_replicas_ > 0);
+}
+
+void Participant::begin_new_replica() {
+  MUSTER_ASSERT(awaited_replicas_ > 0);
+  --awaited_replicas_;
+  update_record_filter();
 }
 
 /// Holds the election as if the publishers that this node ignores took no part.
@@ -157,7 +167,7 @@ bool Participant::admit(const Observation& observation, const MesosLeader& leade
   if (steps.leaves_cluster || lacks_tasks || standing_.state() == ReplicaState::outdated) {
     start_provisional_replica(steps);
   }
-  protect_saved_state();
+  update_record_filter();
   if (!cluster_.leading()) {
     steps.begin_publishing = true;
     cluster_.lead(standing_.has_gap(now) || standing_.state() != ReplicaState::established);

@@ -55,6 +55,10 @@ class Participant {
   /// Takes the result of Steps::query_leader, which is unknown if the query failed. Call decide()
   /// afterwards.
   Steps leader_queried(const MesosLeader& leader);
+  /// Call it before passing on the records of a Steps::read_replica that came with discard_replica.
+  /// Until then, the Cluster skips published records. They may belong to the discarded replica, and
+  /// no later update would remove them.
+  void begin_new_replica();
   /// See LeaderChoice::set_seeds().
   void set_seeds(std::vector<Endpoint> seeds) { choice_.set_seeds(std::move(seeds)); }
   const LeaderChoice& choice() const noexcept { return choice_; }
@@ -78,13 +82,14 @@ class Participant {
   Role elect(std::vector<Member> members, TimePoint now);
   void yield(TimePoint now, Steps&);
   void start_provisional_replica(Steps&);
-  void protect_saved_state();
+  void update_record_filter();
 
   Cluster& cluster_;
   LeaderChoice choice_;
   Standing standing_;
   Election election_;
-  bool has_only_saved_state_;  // it has been outdated since a start with saved state
+  bool has_only_saved_state_;      // it has been outdated since a start with saved state
+  unsigned awaited_replicas_ = 0;  // the outstanding calls to begin_new_replica()
   bool reach_ = false;
   Role role_ = Role::follower;
   TimePoint role_since_{};

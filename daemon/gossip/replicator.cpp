@@ -62,8 +62,8 @@ std::size_t Replicator::owner_index(cluster::ShardKind kind,
   return shard_owner;
 }
 
-void Replicator::receive(std::vector<gossip::RecordWrite> records) {
-  if (!records.empty()) inbox_.push_back({std::move(records)});
+void Replicator::receive(std::vector<gossip::RecordWrite> records, std::function<void()> on_start) {
+  if (!records.empty() || on_start) inbox_.push_back({std::move(records), std::move(on_start)});
   if (!applying_) apply_slice();
 }
 
@@ -71,6 +71,7 @@ void Replicator::apply_slice() {
   applying_ = !inbox_.empty();
   if (!applying_) return;
   Batch& batch = inbox_.front();
+  if (batch.on_start) std::exchange(batch.on_start, {})();
   const std::size_t end = std::min(batch.records.size(), batch.next + kInboxSlice);
   std::vector<std::vector<cluster::RecordWrite>> by_owner(owners_.size() + 1);
   by_owner.back().reserve(end - batch.next);

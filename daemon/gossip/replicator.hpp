@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <deque>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -33,13 +34,15 @@ class Replicator {
   /// Sends the pending records of all owners.
   void flush(gossip::Node& node);
   static void write(gossip::Node& node, cluster::OwnShards shards);
-  /// Queues replicated records. They are applied in order, in slices.
-  void receive(std::vector<gossip::RecordWrite> records);
+  /// Queues replicated records. They are applied in order, in slices. `on_start` runs after all
+  /// earlier records and before these, even if there are none.
+  void receive(std::vector<gossip::RecordWrite> records, std::function<void()> on_start = {});
   void on_shard_lost(const std::string& encoded_shard);
 
  private:
   struct Batch {
     std::vector<gossip::RecordWrite> records;
+    std::function<void()> on_start;
     std::size_t next = 0;  // the first record that has not been applied
   };
 

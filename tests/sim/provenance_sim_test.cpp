@@ -546,6 +546,35 @@ TEST_CASE("during an outage of Mesos, restarted nodes share drains but get no en
   });
 }
 
+TEST_CASE("queued records of a discarded replica do not keep an ended task in service") {
+  constexpr std::size_t kFollower = 2;
+  World master;
+  fill(master, 4);
+  Whole whole{3, 3, nullptr, {{kFollower, {.observes = false}}}};
+  whole.net.check_false_deaths = false;
+  whole.reach_of = [&master](std::size_t) { return &master; };
+  whole.run_for(10s);
+  Seat& follower = *whole.seats.at(kFollower);
+  const cluster::RecordWrite old_record = follower.cluster.view().read(
+      {cluster::ShardKind::agent, AgentId{"a0"}}, cluster::record_key(key("t0")));
+  REQUIRE(old_record.value);
+
+  whole.net.cut([](std::size_t a, std::size_t b) { return a == kFollower || b == kFollower; });
+  whole.run_for(15s);
+  master.remove("t0");
+  whole.run_for(1s);
+  REQUIRE(follower.participant->metadata().at(std::string{kReplicaKey}).starts_with("outdated"));
+
+  // The record waits behind the member updates that make the follower discard its replica.
+  whole.net.heal();
+  whole.net.run_for(5s);
+  follower.callbacks.emplace_back([&] {
+    follower.cluster.replicate({&old_record, 1}, whole.net.now());
+  });
+  whole.run_for(kRecoveryTime);
+  CHECK(whole.equal(master));
+}
+
 TEST_CASE("the rate of leader queries does not grow with the number of nodes") {
   for (const std::size_t nodes : {5U, 25U}) {
     CAPTURE(nodes);

@@ -268,6 +268,9 @@ void Whole::perform(std::size_t i, Seat& seat, const Steps& steps) {
     for (const auto& [id, shard] : core.shards().shards()) {
       for (const auto& [key, value] : shard.records) all.push_back({id, key, value});
     }
+    if (steps.discard_replica) {
+      seat.callbacks.emplace_back([&seat] { seat.participant->begin_new_replica(); });
+    }
     queue_records(i, seat, std::move(all));
   }
   if (steps.observe) {
