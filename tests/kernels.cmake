@@ -67,7 +67,7 @@ foreach(kernel ${kernels})
     endif()
   endforeach()
   muster_vm_test("ipvs with ipset and iptables, all scenarios" ${kernel} "vm;long"
-    "${ipvs_iptables} MUSTER_CONNECTS=10000 ${scenarios} '${without_bpf},*driver*bpf*,*bpf*has*connected*'" -x nf_tables)
+    "${ipvs_iptables} MUSTER_CONNECTS=10000 ${scenarios} '${without_bpf},*driver*bpf*,*bpf*has*translated*'" -x nf_tables)
   list(TRANSFORM network_tests REPLACE "(.+)" "e2e/\\1_test.py" OUTPUT_VARIABLE files)
   list(JOIN files " " files)
   muster_vm_test("loopback DNS with a full conntrack table" ${kernel} "vm;long"
