@@ -4,6 +4,7 @@
 #include "edge/core/config_text.hpp"
 #include "edge/core/host_patterns.hpp"
 #include "edge/core/host_table.hpp"
+#include "edge/core/lookup.hpp"
 
 namespace muster::edge {
 namespace {

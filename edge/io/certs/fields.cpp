@@ -1,5 +1,6 @@
 #include "edge/io/certs/fields.hpp"
 
+#include <algorithm>
 #include <array>
 #include <ctime>
 #include <memory>

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <cerrno>
 #include <net/if.h>
 #include <sys/socket.h>
