@@ -21,6 +21,7 @@ constexpr Duration kRepairInterval{2'000};
 constexpr Duration kClosedRetryInterval{1'000};  // of edge.d, while it keeps ports closed
 constexpr Duration kVersionCheckInterval{60'000};
 constexpr int kOldestMinor = 6;  // 2.6 has named `defaults` with rules
+constexpr const char* kNotRunning = "HAProxy is not running";
 
 ConfigItem section_item(const ConfigFragment& fragment) {
   return {ConfigItem::Kind::section, fragment.backend,
@@ -162,6 +163,8 @@ void Scheduler::record_traffic(TimePoint now) {
 }
 
 void Scheduler::record_unreachable(SocketError error, TimePoint now) {
+  const bool had_faulty_process =
+      !status_.responsive && (lacks_stats_socket_ || outage_.error != SocketError::other);
   outage_ = {.error = error, .is_new = std::exchange(status_.responsive, false)};
   const bool is_closed = !probes_.has_stats_socket();
   lacks_stats_socket_ = is_closed && probes_.has_master_socket();
@@ -174,6 +177,8 @@ void Scheduler::record_unreachable(SocketError error, TimePoint now) {
   } else if (is_closed && reloads_.in_progress()) {
     end_reload("HAProxy exited during a reload", now);
     record_failed_reload();
+  } else if (is_closed && had_faulty_process) {
+    status_.error = kNotRunning;  // the next version check can be a minute away
   }
   then(&Scheduler::diagnose_outage);
 }
@@ -200,7 +205,7 @@ void Scheduler::record_installed_version(const std::string& version) {
   } else if (is_too_old(version)) {
     report_outage("HAProxy " + version + " is too old; install 2.6 or later");
   } else {
-    report_outage("HAProxy is not running");
+    report_outage(kNotRunning);
     // A change on the node may have made the files invalid.
     if (!reloads_.in_progress()) revalidate();
   }

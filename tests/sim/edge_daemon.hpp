@@ -75,7 +75,7 @@ class EdgeDaemon {
 
   NodeProbes probes() {
     return {.bind = [](const IpAddress&, std::optional<Port>) { return std::nullopt; },
-            .has_stats_socket = [this] { return haproxy_.is_running(); },
+            .has_stats_socket = [this] { return haproxy_.has_stats_socket(); },
             .has_master_socket = [this] { return haproxy_.is_running(); },
             .consume_start_attempts = [this] { return haproxy_.consume_start_attempts(); },
             .is_quiet_hour = [] { return true; }};
@@ -102,7 +102,7 @@ class EdgeDaemon {
     return after_latency([this, query = std::move(query)] {
       using Error = Scheduler::SocketError;
       if (haproxy_.responds()) return query();
-      scheduler_.record_unreachable(haproxy_.is_running() ? Error::timed_out : Error::other,
+      scheduler_.record_unreachable(haproxy_.has_stats_socket() ? Error::timed_out : Error::other,
                                     host_.now);
     });
   }

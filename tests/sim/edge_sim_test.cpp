@@ -279,6 +279,36 @@ TEST_CASE("edge simulation: the error of a slow reload lasts until HAProxy is up
   }
 }
 
+TEST_CASE("edge simulation: the error changes when a faulty HAProxy stops") {
+  Simulation simulation{1};
+  INFO(simulation.history());
+  EdgeHost& host = simulation.host();
+  // An earlier outage postpones the next check of the installed version.
+  host.haproxy.stop();
+  simulation.run_for(5s);
+  REQUIRE(simulation.error() == "HAProxy is not running");
+  host.haproxy.crash(host.now);
+  simulation.run_for(10s);
+  REQUIRE(simulation.error().empty());
+
+  SUBCASE("its worker hangs") {
+    host.haproxy.freeze_worker();
+    simulation.run_for(10s);
+    REQUIRE(mentions(simulation.error(), "is unresponsive"));
+  }
+  SUBCASE("its worker exits before its master") {
+    host.haproxy.close_stats_socket();
+    for (const TimePoint end = host.now + 5s; simulation.error().empty();
+         simulation.run_for(kTick)) {
+      REQUIRE(host.now < end);
+    }
+    REQUIRE(mentions(simulation.error(), "without its stats socket"));
+  }
+  host.haproxy.stop();
+  simulation.run_for(5s);
+  CHECK(simulation.error() == "HAProxy is not running");
+}
+
 TEST_CASE("edge simulation: HAProxy starts although an invalid edit follows an unloadable one") {
   Simulation simulation{1};
   INFO(simulation.history());

@@ -73,12 +73,23 @@ class HaproxyService {
     counts_ = {};
     next_start_ = now + random_delay(rng_, 4'000);
   }
+  /// Like a crash, but without a restart.
+  void stop() {
+    crash({});
+    next_start_ = TimePoint::max();
+  }
+  /// These two faults last for the rest of the simulation.
+  void freeze_worker() { is_frozen_ = true; }
+  void close_stats_socket() { is_stats_socket_closed_ = true; }
   void delay_next_reload(Duration time) { extra_load_time_ = time; }
   /// The next reload fails although its files are valid, for example for lack of memory.
   void fail_next_reload() { fails_next_reload_ = true; }
 
   bool is_running() const { return is_running_; }
-  bool responds() const { return is_running_ && !(load_ && load_->stalls_worker); }
+  bool has_stats_socket() const { return is_running_ && !is_stats_socket_closed_; }
+  bool responds() const {
+    return has_stats_socket() && !is_frozen_ && !(load_ && load_->stalls_worker);
+  }
   std::optional<ReloadCounts> counts() const {
     return is_running_ && !load_ ? std::optional{counts_} : std::nullopt;
   }
@@ -110,6 +121,8 @@ class HaproxyService {
   TimePoint next_start_{};
   Duration extra_load_time_{};
   bool is_running_ = false;
+  bool is_frozen_ = false;
+  bool is_stats_socket_closed_ = false;
   bool fails_next_reload_ = false;
   bool has_failed_ = false;
   bool has_listed_files_ = false;
