@@ -204,14 +204,22 @@ TEST_CASE("a namespace whose file goes is let go of, and dies") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("container namespaces require driver nft");
   const Bypass net;
-  const auto disappears = [&](const std::string& link) {
+  const auto disappears = [&](const std::string& link, std::chrono::seconds limit) {
     return eventually(
-        [&] { return net.node.shell("ip link show " + link + " 2>/dev/null || true").empty(); });
+        [&] { return net.node.shell("ip link show " + link + " 2>/dev/null || true").empty(); },
+        limit);
   };
+  // One kernel thread destroys all namespaces, including those of concurrent tests. This waits
+  // until it has reached a namespace that muster never saw.
+  const auto kernel_catches_up = [&](const std::string& link, std::chrono::seconds limit) {
+    connect({net.node, link, "10.9.1.1/24"}, {Netns{}, "eth9", "10.9.1.2/24"});
+    return disappears(link, limit);
+  };
+  constexpr std::chrono::seconds kLimit{20};
   // After earlier IPVS scenarios, Linux 5.10 can wait "for lo to become free" in one of their
-  // namespaces, and destroys no other. A namespace that muster never saw reveals that.
-  connect({net.node, "control0", "10.9.1.1/24"}, {Netns{}, "eth9", "10.9.1.2/24"});
-  if (!disappears("control0")) MUSTER_EXCEPT_IPVS("the kernel has stopped destroying namespaces");
+  // namespaces, and destroys no other.
+  if (!kernel_catches_up("control0", kLimit))
+    MUSTER_EXCEPT_IPVS("the kernel has stopped destroying namespaces");
   std::optional<Netns> container{std::in_place};
   connect({net.node, "peer0", "10.9.0.1/24"}, {*container, "eth9", "10.9.0.2/24"});
   const Folder folder;
@@ -231,7 +239,8 @@ TEST_CASE("a namespace whose file goes is let go of, and dies") {
   folder.remove("c2");
   container.reset();
   const auto began = std::chrono::steady_clock::now();
-  CHECK(disappears("peer0"));
+  REQUIRE(kernel_catches_up("control1", std::chrono::minutes{3}));
+  CHECK(disappears("peer0", kLimit));
   const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
   MESSAGE("the veth peer was gone after " << took.count() << " s");
 }
