@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "config/config.hpp"
+#include "daemon/config.hpp"
 #include "lb/core/policy_scope.hpp"
 #include "network/core/node_file.hpp"
 
