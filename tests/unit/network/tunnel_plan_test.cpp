@@ -1,5 +1,7 @@
 #include "network/core/tunnel_plan.hpp"
 
+#include <algorithm>
+
 #include <doctest/doctest.h>
 
 using namespace muster;
