@@ -1,7 +1,6 @@
 """Unit tests of the operations test. They need no cluster."""
 
 import asyncio
-import dataclasses
 import random
 from unittest import mock
 
@@ -11,8 +10,6 @@ from operations import model
 from operations.clients import Clients
 from operations.comparison import compare
 from operations.execution import Outcome
-from operations.expected_failures import EXPECTED_FAILURES, ExpectedFailure, absent_failures, find_expected, is_step
-from operations.fixed_sequences import FIXED_SEQUENCES
 from operations.model import Expectation, Path, Probe, Responder
 from operations.sequences import PATTERN, generate, parse
 from operations.shrinking import shrink
@@ -195,15 +192,11 @@ def test_a_burst_ends_at_its_size_or_at_the_first_failure(monkeypatch, responses
     assert [result.responder for result in clients._results] == expected
 
 
-# Comparison and expected failures
+# Comparison
 
 
 def failure(step, probe=INGRESS, detail="HTTP/1.1 503 Service Unavailable", problems=()):
     return Outcome(step, (Violation(Kind.UNAVAILABLE, probe.node, probe, detail),), 20, {probe.node: frozenset(problems)})
-
-
-def is_expected(outcome):
-    return find_expected(outcome, outcome.violations[0]) is not None
 
 
 def test_the_comparison_lists_new_symptoms_and_slower_steps():
@@ -212,35 +205,6 @@ def test_the_comparison_lists_new_symptoms_and_slower_steps():
     candidate = [passed, failure(step), failure(step), failure(step, VIP), slow, passed]
     baseline = [passed, passed, failure(step), failure(step), passed, failure(step)]
     assert [(one.candidate, len(one.violations)) for one in compare(candidate, baseline)] == [(failure(step), 1), (failure(step, VIP), 1), (slow, 0)]
-
-
-@pytest.fixture
-def known_fault(monkeypatch):
-    """Replaces the list, so that these tests outlive the real faults."""
-    fault = ExpectedFailure("a fault", ("sequence",), (Kind.UNAVAILABLE,), frozenset({Path.INGRESS}),
-                            lambda outcome, violation: is_step(outcome, violation, ("rename",), "stop the old app"))
-    monkeypatch.setattr("operations.expected_failures.EXPECTED_FAILURES", (fault,))
-    return fault
-
-
-def test_an_expected_failure_covers_only_its_step_service_path_and_kind(known_fault):
-    step = find_step("rename:shop:slow", "stop the old app")
-    assert is_expected(failure(step))
-    assert not is_expected(failure(find_step("rename:shop:slow", "let the old tasks exit")))
-    assert not is_expected(failure(step, INGRESS._replace(service="api")))
-    assert not is_expected(failure(step, VIP))
-    assert not known_fault.matches(failure(step), dataclasses.replace(failure(step).violations[0], kind=Kind.MISROUTED))
-
-
-def test_an_expected_failure_that_does_not_occur_is_reported(known_fault):
-    step = find_step("rename:shop:slow", "stop the old app")
-    assert absent_failures("sequence", [Outcome(step)]) == [known_fault]
-    assert absent_failures("sequence", [failure(step)]) == []
-    assert absent_failures("seed-1", [Outcome(step)]) == []
-
-
-def test_expected_failures_refer_to_existing_sequences():
-    assert {name for expected in EXPECTED_FAILURES for name in expected.sequences} <= set(FIXED_SEQUENCES)
 
 
 # Trials
@@ -269,20 +233,15 @@ def run_failing_trial(monkeypatch, directory, failing="candidate", expect_regres
     return Trial("trial", SCALING, settings).run(), len(steps)
 
 
-def test_expected_failures_do_not_end_a_sequence(monkeypatch, tmp_path, known_fault):
-    monkeypatch.setattr("operations.expected_failures.EXPECTED_FAILURES", (dataclasses.replace(known_fault, applies=lambda *_: True),))
-    assert run_failing_trial(monkeypatch, tmp_path) == (True, len(SCALING.steps()))
-
-
-def test_three_unexpected_failures_in_a_row_end_and_fail_a_sequence(monkeypatch, tmp_path, known_fault):
+def test_three_failures_in_a_row_end_and_fail_a_sequence(monkeypatch, tmp_path):
     assert run_failing_trial(monkeypatch, tmp_path) == (False, 3)
 
 
-def test_a_known_regression_does_not_end_a_sequence(monkeypatch, tmp_path, known_fault):
+def test_a_known_regression_does_not_end_a_sequence(monkeypatch, tmp_path):
     assert run_failing_trial(monkeypatch, tmp_path, expect_regression=True) == (True, len(SCALING.steps()))
 
 
-def test_a_baseline_that_ends_early_is_reported(monkeypatch, tmp_path, known_fault, capsys):
+def test_a_baseline_that_ends_early_is_reported(monkeypatch, tmp_path, capsys):
     assert run_failing_trial(monkeypatch, tmp_path, failing="baseline") == (True, len(SCALING.steps()))
     assert "the comparison is incomplete" in capsys.readouterr().out
 

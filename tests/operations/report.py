@@ -5,7 +5,6 @@ from collections.abc import Iterable
 
 from .comparison import Regression
 from .execution import Outcome
-from .expected_failures import find_expected
 from .verdict import Violation
 
 
@@ -27,14 +26,8 @@ def describe_violations(outcome: Outcome, violations: Iterable[Violation]) -> li
 def describe_failures(outcomes: Iterable[Outcome]) -> list[str]:
     lines = []
     for outcome in outcomes:
-        groups = collections.defaultdict(list)
-        for violation in outcome.violations:
-            groups[find_expected(outcome, violation)].append(violation)
-        for expected, violations in groups.items():
-            if expected:
-                lines.append(f"  expected failure at {outcome.step}: {expected.description}")
-            else:
-                lines += [f"  FAILED at {outcome.step}", *describe_violations(outcome, violations)]
+        if outcome.violations:
+            lines += [f"  FAILED at {outcome.step}", *describe_violations(outcome, outcome.violations)]
     return lines
 
 

@@ -11,7 +11,6 @@ from . import report
 from .comparison import compare
 from .driver import Binaries
 from .execution import Outcome, run_sequence
-from .expected_failures import absent_failures, unexpected_violations
 from .sequences import Sequence
 from .shrinking import shrink
 
@@ -52,7 +51,7 @@ class Trial:
 
         def has_failed(outcome: Outcome) -> bool:
             """A failed step may end the run early, so this excludes the violations with which a trial can pass."""
-            return not self._settings.expect_regression and bool(unexpected_violations(outcome))
+            return not self._settings.expect_regression and bool(outcome.violations)
 
         binaries = Binaries(tested=binary, previous=self._settings.baseline or binary)
         return run_sequence(sequence, binaries, self._settings.logs / self.name / label, show_progress, has_failed)
@@ -72,20 +71,18 @@ class Trial:
         self._lines += report.describe_failures(outcomes)
         if skipped := len(self._sequence.steps()) - len(outcomes):
             self._lines.append(f"  the run ended early, because the failure persisted (steps left: {skipped})")
-        absent = absent_failures(self.name, outcomes)
-        self._lines += [f"  an expected failure did not occur; remove it from expected_failures.py: {one.description}" for one in absent]
-        failure = next((outcome for outcome in outcomes if unexpected_violations(outcome)), None)
+        failure = next((outcome for outcome in outcomes if outcome.violations), None)
         if failure:
             shortest = self._shrink(failure)
             self._lines += [f"  shortest sequence found: {shortest}", f"  replay: {self._replay_command(shortest)}"]
-        return not failure and not absent
+        return not failure
 
     def _shrink(self, failure: Outcome) -> Sequence:
-        symptoms = {violation.symptom for violation in unexpected_violations(failure)}
+        symptoms = {violation.symptom for violation in failure.violations}
 
         def still_fails(sequence: Sequence) -> bool:
             outcomes = self._run_on("shrinking", self._settings.candidate, sequence)
-            return any(violation.symptom in symptoms for outcome in outcomes for violation in unexpected_violations(outcome))
+            return any(violation.symptom in symptoms for outcome in outcomes for violation in outcome.violations)
 
         print(f"{self.name} failed at {failure.step}; searching for a shorter sequence", flush=True)
         return shrink(Sequence(self._sequence.layout, failure.step.history), still_fails, self._settings.shrink_runs)
