@@ -14,7 +14,8 @@ from testkit.budgets import check_budget, has_budgets, is_recording
 require_programs("valgrind")
 
 PROGRAM = BUILD / "tests/cost_workloads"
-WORKLOADS = ["dns_a", "dns_srv", "dns_nxdomain", "task_update", "marathon_time"]
+CLUSTER_WORKLOADS = ["dns_a", "dns_srv", "dns_nxdomain", "task_update"]  # their input depends on the number of tasks
+WORKLOADS = [*CLUSTER_WORKLOADS, "marathon_time"]
 FEW_TASKS, MANY_TASKS = 60, 600
 TOLERANCE = 0.1  # covers patch releases of the toolchain, and glibc's choice of string functions for the CPU
 MAX_GROWTH = 1.3  # for ten times the tasks; ordered maps grow logarithmically
@@ -45,6 +46,6 @@ def test_instructions_match_the_budget(workload):
     check_budget(section, workload, instructions(FEW_TASKS)[workload], TOLERANCE)
 
 
-@pytest.mark.parametrize("workload", WORKLOADS)
+@pytest.mark.parametrize("workload", CLUSTER_WORKLOADS)
 def test_instructions_do_not_grow_with_the_cluster(workload):
     assert instructions(MANY_TASKS)[workload] <= MAX_GROWTH * instructions(FEW_TASKS)[workload]

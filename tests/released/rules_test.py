@@ -55,8 +55,8 @@ def test_connections_to_vips_survive_an_upgrade_and_a_rollback(directory, releas
             node.start(CONFIG)
             node.wait_for_reconciliation()
             node.wait_until(lambda: node.get("/v1/status")["lb"]["backends"] == len(VIPS), "the daemon serves both VIPs")
-            has_new_set = program == MUSTER or release in releases_since("0.5.0")
-            node.wait_until(lambda: ("outside_ports" in sh("nft list table ip muster")) == has_new_set, "the daemon has written its rules")
+            if release not in releases_since("0.5.0"):  # later releases have this set too, so it would prove nothing
+                node.wait_until(lambda: ("outside_ports" in sh("nft list table ip muster")) == (program == MUSTER), "the daemon has written its rules")
 
         sh("ip route add default dev eth0")
         listener = stack.enter_context(socket.create_server(BACKEND))
