@@ -50,10 +50,6 @@ INTENDED_DIFFERENCES = {
     ("installation", "Docker's process"),
     ("installation", "containers' processes"),
     ("installation", "Docker's firewall rules"),
-    ("upgrade", "interface scan"),
-    ("upgrade", "unreachable routes"),
-    ("rollback", "interface scan"),
-    ("rollback", "unreachable routes"),
     ("removal", "resolver's process"),
     ("removal", "unreachable routes"),
 }

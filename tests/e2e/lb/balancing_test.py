@@ -10,7 +10,6 @@ import pytest
 
 from testkit import MUSTER, mesos, require_programs, run, sh, wait_until
 from testkit.cluster import WEB_URL, Cluster, app
-from testkit.releases import LAST_RELEASE
 from testkit.single_node import NODE, single_node
 from testkit.skips import require_release
 
@@ -125,7 +124,7 @@ def test_invalid_canary_is_reported_and_serves_only_without_the_main_app(site):
         assert site.connect(10) == {OTHER: 10}
 
 
-@pytest.mark.parametrize("release", [LAST_RELEASE])
+@pytest.mark.parametrize("release", ["0.6.0"])  # the last release without least_connections and canaries
 def test_rollback_keeps_connections_and_removes_the_rules(site, release):
     released = require_release(release) / "muster"
     with master(*(task(f"web.{port}", port, VIP_0_POLICY="least_connections") for port in (MAIN, OTHER))):
@@ -140,8 +139,8 @@ def test_rollback_keeps_connections_and_removes_the_rules(site, release):
             assert server.recv(1) == b"x"
 
 
-@pytest.mark.parametrize("release", [LAST_RELEASE])
-def test_node_of_the_last_release_accepts_the_tasks_and_balances_evenly(directory, release):
+@pytest.mark.parametrize("release", ["0.6.0"])  # the last release without least_connections and canaries
+def test_node_of_an_earlier_release_accepts_the_tasks_and_balances_evenly(directory, release):
     launcher = directory / "muster"
     launcher.write_text(f"""#!/bin/sh
 [ "$(hostname)" = node2 ] || exec {MUSTER} "$@"
