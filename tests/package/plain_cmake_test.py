@@ -1,4 +1,4 @@
-"""`cmake` and `ctest` work without a preset."""
+"""`cmake` and `ctest` work without a preset. This builds one program; tools/compile-alone checks the other sources as they change."""
 
 import json
 import platform
@@ -29,3 +29,15 @@ def test_ctest_omits_the_stages(build):
             enabled_labels.update(properties.get("LABELS", ()))
     assert {"unit", "e2e"} <= enabled_labels
     assert not {"vm", "hosts", "docker", "long"} & enabled_labels
+
+
+def test_a_program_builds_and_runs(build):
+    run("cmake", "--build", build, "--target", "muster-netns", check=True, timeout=800)
+    assert "muster-netns" in run(build / "muster-netns", "--help").stderr
+
+
+def test_configuration_has_no_warning_without_the_test_dependencies(directory):
+    """The demo does not install doctest, and CI fails on its warnings."""
+    done = run("cmake", "-S", SOURCE, "-B", directory, "-DCMAKE_IGNORE_PATH=/usr/lib/cmake/doctest;/lib/cmake/doctest", check=True)
+    assert "doctest is not installed" in done.stdout
+    assert "Warning" not in done.stderr
