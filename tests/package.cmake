@@ -12,6 +12,7 @@ muster_pytest("tooling: the benchmark runner and its report" package/bench_test.
 muster_pytest("tooling: the verdicts of benchmarks" package/bench_verdict_test.py LABELS unit)
 muster_pytest("tooling: lint finds the co_await expressions that GCC 12 miscompiles" package/await_lint_test.py LABELS lint)
 muster_pytest("tooling: CI reports its background work" package/stage_test.py LABELS unit)
+muster_pytest("tooling: changed sources are compiled alone" package/compile_alone_test.py LABELS lint)
 muster_pytest("tooling: every filter of test cases matches a case" package/selection_test.py LABELS unit)
 muster_pytest("tooling: cmake and ctest work without a preset" package/plain_cmake_test.py LABELS unit extended TIMEOUT 900)
 add_executable(skip_samples support/skip_samples.cpp)
