@@ -11,7 +11,7 @@ muster_script_test("tooling: dependencies, skips and test reports" LABELS unit
 muster_pytest("tooling: the benchmark runner and its report" package/bench_test.py LABELS unit TIMEOUT 120)
 muster_pytest("tooling: the verdicts of benchmarks" package/bench_verdict_test.py LABELS unit)
 muster_pytest("tooling: lint finds the co_await expressions that GCC 12 miscompiles" package/await_lint_test.py LABELS lint)
-muster_pytest("tooling: CI reports its background work" package/stage_test.py LABELS unit)
+muster_pytest("tooling: stages report their background work, and resume" package/stage_test.py LABELS unit extended)
 muster_pytest("tooling: changed sources are compiled alone" package/compile_alone_test.py LABELS lint)
 muster_pytest("tooling: every filter of test cases matches a case" package/selection_test.py LABELS unit)
 muster_pytest("tooling: cmake and ctest work without a preset" package/plain_cmake_test.py LABELS unit extended TIMEOUT 900)
@@ -28,7 +28,7 @@ foreach(case model secrets sbom)
   muster_script_test("security: ${case}" LABELS unit TIMEOUT 200 COMMAND package/security_test.py ${muster_and_source} ${case})
 endforeach()
 
-# These need the release build and many Debian packages: tests/stage release.
+# These need the release build and many Debian packages: tests/stage release. The stage hosts also runs the hardening test.
 muster_script_test("package: systemd accepts the units" LABELS long TIMEOUT 60 COMMAND package/files_test.py ${muster_and_source} units)
 muster_pytest("security: hardening" package/hardening_test.py LABELS long)
 foreach(case bullseye bookworm trixie rpm exchange upgrade)

@@ -9,6 +9,10 @@ on:
   schedule:
     - cron: "17 3 * * *"
   workflow_call:
+    inputs:
+      commands:
+        description: A JSON array of commands, which replace the default ones. Each runs in a separate job.
+        type: string
 
 permissions:
   contents: read
@@ -17,14 +21,14 @@ jobs:
   test:
     name: ${{ matrix.command }}
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    timeout-minutes: 360
     container:
       image: debian:12
       options: --privileged --init  # the tests create namespaces, and wait for orphaned processes to end
     strategy:
       fail-fast: false
       matrix:
-        command: ${{ fromJSON(github.event_name == 'schedule' && '[".ci/run"]' || '["tests/run", "tests/stage lint", "tests/stage upgrades"]') }}
+        command: ${{ fromJSON(inputs.commands || github.event_name == 'schedule' && '[".ci/run"]' || '["tests/run", "tests/stage lint", "tests/stage upgrades"]') }}
     env:
       CCACHE_DIR: /var/cache/ccache
       CCACHE_MAXSIZE: 1G

@@ -1,7 +1,11 @@
-"""The packaged programs of the optimized build in MUSTER_BUILD are hardened, and contain no build path."""
+"""The packaged programs of the optimized build in MUSTER_BUILD are hardened, and contain no build path.
+
+With MUSTER_DEB, the programs are those in that package.
+"""
 
 import functools
 import json
+import os
 import re
 import subprocess
 
@@ -14,12 +18,21 @@ from testkit.programs import background
 require_programs("readelf")
 
 HELPERS = [name for name in ("muster-netns", "muster-edge-certs", "muster-ipset") if (BUILD / name).exists()]
-each_program = pytest.mark.parametrize("name", ["muster", "muster-cni", *HELPERS])
+PROGRAMS = {name: BUILD / name for name in ("muster", "muster-cni", *HELPERS)}
+each_program = pytest.mark.parametrize("name", PROGRAMS)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def use_the_package(module_directory):
+    if deb := os.environ.get("MUSTER_DEB"):
+        run("dpkg-deb", "--extract", deb, module_directory, check=True)
+        packaged = {path.name: path for parent in ("usr/bin", "usr/libexec") for path in (module_directory / parent).rglob("*")}
+        PROGRAMS.update({name: packaged[name] for name in PROGRAMS})
 
 
 @functools.cache
 def elf_headers(name):
-    return run("env", "LC_ALL=C", "readelf", "--wide", "--file-header", "--segments", "--dynamic", "--dyn-syms", BUILD / name, check=True).stdout
+    return run("env", "LC_ALL=C", "readelf", "--wide", "--file-header", "--segments", "--dynamic", "--dyn-syms", PROGRAMS[name], check=True).stdout
 
 
 def architecture():
@@ -32,7 +45,7 @@ def is_static(name):
 
 def own_code_calls(name, symbol):
     """Ignores the libraries in a static program, which Debian has hardened in any case. It needs the program's symbols."""
-    command = (f"{architecture()}-linux-gnu-objdump", "--disassemble", "--no-show-raw-insn", BUILD / name)
+    command = (f"{architecture()}-linux-gnu-objdump", "--disassemble", "--no-show-raw-insn", PROGRAMS[name])
     with background(*command, stdout=subprocess.PIPE, text=True) as objdump:
         is_own_function = False
         for line in objdump.stdout:
@@ -57,7 +70,7 @@ def test_stack_protector(name):
 
 def test_daemon_has_fortified_calls():
     """The small programs may have no call that needs a check. In a static program, the symbols can also come from a library."""
-    symbols = run("readelf", "--wide", "--syms", BUILD / "muster", check=True).stdout
+    symbols = run("readelf", "--wide", "--syms", PROGRAMS["muster"], check=True).stdout
     fortified_functions = re.findall(r" __\w+_chk\b", symbols)
     assert fortified_functions
 
@@ -68,7 +81,7 @@ def test_every_unit_has_the_flags():
 
 @each_program
 def test_no_build_path(name, directory):
-    run(f"{architecture()}-linux-gnu-strip", "-o", directory / name, BUILD / name, check=True)  # as in the packages
+    run(f"{architecture()}-linux-gnu-strip", "-o", directory / name, PROGRAMS[name], check=True)  # as in the packages
     strings = run("strings", directory / name, check=True).stdout.splitlines()
     # A short source directory, such as /muster, is also part of ordinary paths.
     path = re.compile(rf"(?<!\w)({re.escape(str(SOURCE))}|{re.escape(str(BUILD))})/|/build/(release|portable)")

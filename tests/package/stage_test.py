@@ -1,17 +1,21 @@
-"""`tests/stage ci` reports the results of the work that it runs in the background. Every other program is a stub."""
+"""`tests/stage` reports its background work, tests the README's package, and resumes. Every other program is a stub."""
 
+import json
 import os
+import re
 import shutil
 import signal
 import subprocess
 
 import pytest
+import yaml
 
 from testkit import SOURCE, run, wait_until
 from testkit.programs import background
 
 STUBS = ("bin/cmake", "bin/chromium", "deploy/install-deps", "tests/docker/unpack-docker", "tests/lint", "tests/operations/run",
-         "tests/released/build", "tests/without-installation", "tools/build", "tools/jobs", "tools/run-ctest")
+         "tests/released/build", "tests/without-installation", "tools/build", "tools/compile-alone", "tools/jobs", "tools/run-ctest")
+CMAKE = 'case "$*" in *"--target deb") mkdir -p build/release; touch build/release/muster_1_amd64.deb; {} ;; esac'
 
 
 def write_stub(path, script):
@@ -24,9 +28,10 @@ def write_stub(path, script):
 def project(directory, monkeypatch):
     for name in STUBS:
         write_stub(directory / name, "echo 1")
+    write_stub(directory / "bin/cmake", CMAKE.format("true"))
     (directory / "tests/testkit").mkdir()
     (directory / "tests/testkit/images.py").touch()
-    for name in ("tests/stage", "tests/common.sh", "CMakePresets.json"):
+    for name in ("tests/stage", "tests/common.sh", "CMakePresets.json", "README.md", ".gitignore"):
         shutil.copy(SOURCE / name, directory / name)
     monkeypatch.setenv("PATH", f"{directory}/bin:{os.environ['PATH']}")
     return directory
@@ -37,7 +42,8 @@ def test_sanitizer_stages_run(project):
     assert {("asan", "passed"), ("tsan", "passed")} <= {tuple(line.split()[:2]) for line in done.stdout.splitlines()}
 
 
-@pytest.mark.parametrize("stage, program, arguments", [("lint", "tests/lint", ""), ("asan", "tools/build", "asan"), ("tsan", "tools/build", "tsan")])
+@pytest.mark.parametrize("stage, program, arguments", [
+    ("lint", "tests/lint", ""), ("lint", "tools/compile-alone", ""), ("asan", "tools/build", "asan"), ("tsan", "tools/build", "tsan")])
 def test_failure_in_the_background_fails_its_stage(project, stage, program, arguments):
     # Like a compiler warning, the failure does not recur.
     write_stub(project / program, f'[ "$1" != "{arguments}" ] || [ -e failed ] || {{ touch failed; echo the cause; exit 1; }}')
@@ -52,4 +58,62 @@ def test_interrupt_ends_the_background_work(project):
         wait_until((project / "pid").exists, "lint runs")
         os.killpg(stage.pid, signal.SIGINT)
         stage.communicate(timeout=60)  # the background job keeps the pipe open until it ends
-    assert not (project / "build/logs/background/build_asan.log").exists()
+    assert not (project / "build/logs/background/asan.log").exists()
+
+
+def test_hosts_and_hardening_get_the_package_of_the_readme(project):
+    write_stub(project / "tests/without-installation", 'echo "$2 $MUSTER_DEB" >>build/packages')
+    run(project / "tests/stage", "hosts", "docker", check=True)
+    deb = project / "build/release/muster_1_amd64.deb"
+    assert (project / "build/packages").read_text().splitlines() == [f"hardening {deb}", f"hosts {deb}", "docker "]
+
+
+@pytest.mark.parametrize("outcome, strict, status", [("exit 1", "0", 1), ("echo 'a.cpp: warning: a'", "1", 1), ("echo 'a.cpp: warning: a'", "0", 0)])
+def test_errors_and_warnings_of_the_package_build(project, outcome, strict, status):
+    write_stub(project / "bin/cmake", CMAKE.format(outcome))
+    assert run("env", f"MUSTER_STRICT={strict}", project / "tests/stage", "hosts").returncode == status
+
+
+def resume(project, *variables):
+    """Returns the stages that ran."""
+    output = run("env", *variables, project / "tests/stage", "--resume", "bpf", "lint").stdout
+    assert [line.split()[0] for line in output.partition("summary\n")[2].splitlines()] == ["bpf", "lint"]
+    return re.findall(r"stage: (\w+)", output)
+
+
+def test_resume_repeats_only_the_stages_whose_last_run_failed(project):
+    write_stub(project / "tests/lint", "test -e build/repaired")
+    assert resume(project) == ["bpf", "lint"]
+    (project / "build/repaired").touch()
+    assert resume(project) == ["lint"]
+    assert resume(project) == []
+    (project / "build/repaired").unlink()
+    assert run(project / "tests/stage", "lint").returncode == 1
+    assert resume(project) == ["lint"]
+
+
+@pytest.mark.parametrize("is_clone", [True, False])
+def test_resume_repeats_everything_after_a_change(project, is_clone):
+    if is_clone:
+        run("git", "init", project, check=True)
+    resume(project)
+    assert resume(project) == []
+    (project / "README.md").write_text("edited")
+    assert resume(project) == ["bpf", "lint"]
+    assert resume(project, "MUSTER_SEED=123") == ["bpf", "lint"]
+
+
+def test_result_is_not_kept_if_the_source_changed_meanwhile(project):
+    write_stub(project / "tests/lint", "touch new.cpp")
+    resume(project)
+    (project / "new.cpp").unlink()
+    assert resume(project) == ["lint"]
+
+
+def test_weekly_workflow_runs_every_stage_outside_ci(project):
+    def stages(group):
+        return set(run(project / "tests/stage", "--list", group, check=True).stdout.split())
+
+    workflow = yaml.safe_load((SOURCE / ".github/workflows/weekly.yml").read_text())
+    commands = json.loads(workflow["jobs"]["weekly"]["with"]["commands"])
+    assert {command.split()[1] for command in commands if command.startswith("tests/stage")} == stages("all") - stages("ci") - {"suite"}

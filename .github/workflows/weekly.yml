@@ -1,0 +1,20 @@
+# Runs the stages that .ci/run omits, and reports the line coverage.
+# This workflow passes actionlint, but has not run on GitHub yet.
+name: Weekly
+
+on:
+  schedule:
+    - cron: "43 5 * * 6"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  weekly:
+    uses: ./.github/workflows/test.yml
+    with:
+      commands: >-
+        ["tests/stage upgrades_full", "tests/stage asan_full", "tests/stage tsan_full", "tests/stage release",
+        "tests/stage kernels", "tests/stage bench", "tests/stage seeds", "tests/stage fuzz", "tests/stage faults",
+        "tests/stage operations_full", "tests/stage debian13", "deploy/install-deps build test all && tools/coverage"]
