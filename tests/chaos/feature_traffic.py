@@ -6,6 +6,9 @@ from matrix import GaveUp
 from traffic import Client, Traffic
 
 RATE = 10  # connections per second of each client in a container
+# How long a connection that a flush has let in may stay open; see "Denied connections" in docs/guides/policy.md.
+RESET_SECONDS = 3  # the daemon can need two of its one-second ticks, plus the time of the search
+STARTUP_SECONDS = 10
 
 
 def ingress_traffic(cluster):
@@ -29,9 +32,13 @@ def failed_requests(traffic):
     return traffic.failed("connect") + traffic.failed("reply")
 
 
-def passed_connections(traffic):
-    """Returns the connections that completed the TCP handshake, and the responses on established connections."""
-    return [event for event in traffic.events("connect") + traffic.events("kept") if not event["wrong"]] + traffic.events("reply")
+def passed_connections(traffic, reset_periods=None):
+    """Returns the connections that completed the TCP handshake, and the responses on established connections.
+
+    Established connections are ignored during `reset_periods`. New connections get no such allowance.
+    """
+    established = reset_periods.unaffected(traffic.events("kept")) if reset_periods else traffic.events("kept")
+    return [event for event in traffic.events("connect") + established if not event["wrong"]] + traffic.events("reply")
 
 
 def check_requests(r, traffic, outages=None):
@@ -48,9 +55,9 @@ def check_established(r, traffic, lost_with=()):
     r.hold("no established connection broke" + (f", except to node {lost_with}" if lost_with else ""), not broken, broken[:5])
 
 
-def check_forbidden(r, traffic, outages=None):
+def check_forbidden(r, traffic, outages=None, reset_periods=None):
     """Checks that policy denied every connection of these clients, except during `outages`."""
-    passed = passed_connections(traffic)
+    passed = passed_connections(traffic, reset_periods)
     violations = outages.unaffected(passed) if outages else passed
     r.hold("no forbidden connection passed" + (" while the rules were present" if outages else ""), not violations, violations[:5])
     # Without this check, a client that cannot reach the network at all would look like a denied one.

@@ -3,8 +3,8 @@ import random
 import time
 
 from feature_cluster import FeatureCluster
-from feature_traffic import (allowed_and_forbidden_traffic, check_established, check_forbidden, check_requests, container_traffic,
-                             scale, wait_for_recovery)
+from feature_traffic import (RESET_SECONDS, STARTUP_SECONDS, allowed_and_forbidden_traffic, check_established, check_forbidden,
+                             check_requests, container_traffic, scale, wait_for_recovery)
 from matrix import row
 from outages import Outages
 from testkit.policy import ALLOWED
@@ -49,15 +49,18 @@ def master_killed(r):
 
 
 @row("policy-flushed", "Run `nft flush ruleset` three times on a protected container's node", cluster=FeatureCluster,
-     holds="forbidden connections pass only until the repair, which also ends them; no allowed connection fails later or breaks")
+     holds="forbidden connections open only until the repair, and end within 3 s of it; no allowed connection fails later or breaks")
 def flushed(r):
-    node, outages = 3, Outages()
+    node, outages, reset_periods = 3, Outages(), Outages()
+    time.sleep(STARTUP_SECONDS)  # a daemon that has just started resets no connection
     caller, server = r.room.container("/other", 2), r.room.container("/shop", node)
     with container_traffic(r.room, "/other", node) as forbidden, container_traffic(r.room, "/front", node) as allowed:
         for _ in range(3):
             with outages.record():
                 r.room.sh(node, "nft flush ruleset")
                 r.until("the container is closed again", lambda: caller.connect_to(server) != ALLOWED)
+            with reset_periods.record():
+                time.sleep(RESET_SECONDS)
             allowed.steady()
         r.figure(f"closed again within {outages.longest_seconds():.1f} s")
         r.hold(f"each repair takes at most {REPAIR_SECONDS} s", outages.longest_seconds() <= REPAIR_SECONDS, outages.longest_seconds())
@@ -69,7 +72,9 @@ def flushed(r):
                 r.until("a forbidden client has an established connection",
                         lambda: any(event["at"] > flushed_at and not event["wrong"] for event in forbidden.events("kept")))
             r.until("the container is closed again", lambda: caller.connect_to(server) != ALLOWED)
+        with reset_periods.record():
+            time.sleep(RESET_SECONDS)
         allowed.steady(40)
-    check_forbidden(r, forbidden, outages)
+    check_forbidden(r, forbidden, outages, reset_periods)
     check_requests(r, allowed, outages)
     check_established(r, allowed)

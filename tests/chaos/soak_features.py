@@ -6,7 +6,7 @@ import contextlib
 import time
 
 from feature_cluster import DIRECT, EDGE_NODE, TUNNEL
-from feature_traffic import container_traffic, failed_requests, ingress_traffic, passed_connections
+from feature_traffic import RESET_SECONDS, STARTUP_SECONDS, container_traffic, failed_requests, ingress_traffic, passed_connections
 from outages import Outages
 from rows_ingress import RESTART_DELAY_SECONDS
 from rows_overlay import DELETIONS
@@ -14,9 +14,6 @@ from testkit.policy import ALLOWED
 
 FAULTY_NODES = (3, 4)
 MAX_CONTAINERS = 7
-# How long a connection that a flush has let in may stay open; see "Denied connections" in docs/guides/policy.md.
-RESET_SECONDS = 3  # the daemon can need two of its one-second ticks, plus the time of the search
-STARTUP_SECONDS = 10
 
 
 class FeatureSoak:
@@ -90,8 +87,7 @@ class FeatureSoak:
     def check_clients(self):
         """Checks the clients after traffic() has ended. Returns, for each kind, the numbers of all and of unwanted outcomes."""
         counts = {}
-        # Only established connections may outlast the repair.
-        forbidden = [event for event in passed_connections(self._forbidden) if event["kind"] != "kept" or self._reset_periods.unaffected([event])]
+        forbidden = passed_connections(self._forbidden, self._reset_periods)
         for name, traffic, unwanted, outages, problem in (
                 ("ingress", self._ingress, failed_requests(self._ingress), self.ingress_outages, "failed"),
                 ("overlay", self._allowed, failed_requests(self._allowed), self._overlay_outages, "failed"),
