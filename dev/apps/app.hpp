@@ -54,7 +54,7 @@ struct AppHealthCheck {
   double grace_period_seconds = 300;
   double interval_seconds = 60;
   double timeout_seconds = 20;
-  unsigned max_consecutive_failures = 3;  // 0: never killed for it
+  unsigned max_consecutive_failures = 3;  // with 0, only Marathon's own checks never kill
   friend bool operator==(const AppHealthCheck&, const AppHealthCheck&) = default;
 };
 
