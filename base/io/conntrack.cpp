@@ -4,6 +4,7 @@
 #include <netinet/in.h>
 #include <vector>
 
+#include <linux/netfilter/nf_conntrack_tcp.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 
@@ -129,6 +130,12 @@ Result<std::size_t> forget_udp(netlink::Socket& socket, Family family, const IsS
 }
 
 bool lacks_udp_flow(netlink::Socket& socket, const Endpoint& source, const Endpoint& destination) {
+  const auto found = find_flow(socket, IPPROTO_UDP, source, destination);
+  return !found && found.error().value() == ENOENT;
+}
+
+Result<std::vector<std::uint8_t>> find_flow(netlink::Socket& socket, std::uint8_t protocol,
+                                            const Endpoint& source, const Endpoint& destination) {
   const bool v4 = source.address.is_v4();
   netlink::Writer out;
   begin(out, socket, IPCTNL_MSG_CT_GET, NLM_F_ACK, source.address.family());
@@ -138,14 +145,30 @@ bool lacks_udp_flow(netlink::Socket& socket, const Endpoint& source, const Endpo
       out.attribute(v4 ? CTA_IP_V4_DST : CTA_IP_V6_DST, destination.address.octets());
     });
     out.nest(CTA_TUPLE_PROTO, [&] {
-      out.u8(CTA_PROTO_NUM, IPPROTO_UDP);
+      out.u8(CTA_PROTO_NUM, protocol);
       out.u16_be(CTA_PROTO_SRC_PORT, source.port.number());
       out.u16_be(CTA_PROTO_DST_PORT, destination.port.number());
     });
   });
   out.end();
-  const auto found = socket.request(out.bytes(), [](const netlink::Message&) {});
-  return !found && found.error().value() == ENOENT;
+  std::vector<std::uint8_t> flow;
+  const auto found = socket.request(out.bytes(), [&flow](const netlink::Message& message) {
+    const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
+    flow.assign(attributes.begin(), attributes.end());
+  });
+  if (!found) return found.error();
+  return flow;
+}
+
+TcpInfo tcp_info(netlink::Bytes flow) {
+  const netlink::Bytes tcp =
+      netlink::find(netlink::find(flow, CTA_PROTOINFO).value, CTA_PROTOINFO_TCP).value;
+  const netlink::Bytes flags = netlink::find(tcp, CTA_PROTOINFO_TCP_FLAGS_ORIGINAL).value;
+  const auto has_flag = [flags](int flag) { return !flags.empty() && (flags[0] & flag) != 0; };
+  return {.state = netlink::find(tcp, CTA_PROTOINFO_TCP_STATE).u8().value_or(0),
+          // Conntrack relaxes its window checks for such a connection.
+          .has_missed_handshake = has_flag(IP_CT_TCP_FLAG_BE_LIBERAL),
+          .has_client_closed_first = has_flag(IP_CT_TCP_FLAG_CLOSE_INIT)};
 }
 
 Result<void> delete_flow(netlink::Socket& socket, Family family, netlink::Bytes attributes) {

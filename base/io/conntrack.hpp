@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <vector>
 
 #include "base/endpoint.hpp"
 #include "base/io/netlink.hpp"
@@ -17,6 +18,14 @@ enum class FlowEnd : std::uint8_t { source, destination };
 /// the tuple has the given `protocol` (an IPPROTO_* value).
 std::optional<Endpoint> flow_end(netlink::Bytes tuple, Family family, std::uint8_t protocol,
                                  FlowEnd which);
+
+struct TcpInfo {
+  std::uint8_t state = 0;  // TCP_CONNTRACK_*
+  bool has_missed_handshake = false;
+  bool has_client_closed_first = false;
+};
+/// Reads the attributes of a flow. A flow without TCP state gives the defaults.
+TcpInfo tcp_info(netlink::Bytes flow);
 
 /// Calls `each` with the attributes (after the nfgenmsg) of every flow, or of every flow of
 /// `protocol`. Kernels before Linux 5.8 do not filter, so `each` may also receive flows of other
@@ -34,6 +43,10 @@ Result<std::size_t> forget_udp(netlink::Socket& socket, Family family, const IsS
 
 /// Returns true if the kernel reports that it has no UDP flow with this tuple in either direction.
 bool lacks_udp_flow(netlink::Socket& socket, const Endpoint& source, const Endpoint& destination);
+
+/// Returns the attributes of the flow that has this tuple in either direction, or ENOENT.
+Result<std::vector<std::uint8_t>> find_flow(netlink::Socket& socket, std::uint8_t protocol,
+                                            const Endpoint& source, const Endpoint& destination);
 
 /// Deletes one flow, given the attributes that each_flow() passed for it. Fails with ENOENT if the
 /// flow has ended meanwhile.

@@ -28,9 +28,7 @@ Flow::Stage stage_of(netlink::Bytes attributes, Protocol protocol) {
     const auto status = netlink::find(attributes, CTA_STATUS).u32_be().value_or(0);
     return (status & IPS_ASSURED) != 0 ? Flow::Stage::open : Flow::Stage::closed;
   }
-  const netlink::Bytes info = netlink::find(attributes, CTA_PROTOINFO).value;
-  const netlink::Bytes tcp = netlink::find(info, CTA_PROTOINFO_TCP).value;
-  switch (netlink::find(tcp, CTA_PROTOINFO_TCP_STATE).u8().value_or(TCP_CONNTRACK_NONE)) {
+  switch (conntrack::tcp_info(attributes).state) {
     case TCP_CONNTRACK_SYN_SENT:
     case TCP_CONNTRACK_SYN_RECV:
     case TCP_CONNTRACK_ESTABLISHED:

@@ -37,9 +37,7 @@ constexpr std::uint32_t kSendingStates = 1U << kTcpEstablished | 1U << kTcpSynSe
                                          1U << kTcpCloseWait | 1U << kTcpLastAck;
 
 bool is_open_flow(netlink::Bytes attributes) {
-  const netlink::Bytes info = netlink::find(attributes, CTA_PROTOINFO).value;
-  const netlink::Bytes tcp = netlink::find(info, CTA_PROTOINFO_TCP).value;
-  const auto state = netlink::find(tcp, CTA_PROTOINFO_TCP_STATE).u8().value_or(0);
+  const std::uint8_t state = conntrack::tcp_info(attributes).state;
   return state >= TCP_CONNTRACK_SYN_SENT && state <= TCP_CONNTRACK_LAST_ACK;
 }
 

@@ -49,21 +49,6 @@ Result<std::vector<Prefix>> find_local_caller_ranges(const NodeFile& node, Famil
   return ranges;
 }
 
-netlink::Bytes tcp_info_of(netlink::Bytes flow) {
-  return netlink::find(netlink::find(flow, CTA_PROTOINFO).value, CTA_PROTOINFO_TCP).value;
-}
-
-int tcp_state_of(netlink::Bytes flow) {
-  return netlink::find(tcp_info_of(flow), CTA_PROTOINFO_TCP_STATE).u8().value_or(0);
-}
-
-/// Conntrack relaxes its window checks for a connection whose handshake it has missed.
-bool has_missed_handshake(netlink::Bytes flow) {
-  const netlink::Bytes flags =
-      netlink::find(tcp_info_of(flow), CTA_PROTOINFO_TCP_FLAGS_ORIGINAL).value;
-  return !flags.empty() && (flags[0] & IP_CT_TCP_FLAG_BE_LIBERAL) != 0;
-}
-
 std::optional<policy_schema::Connection> connection_of(netlink::Bytes flow, Family family) {
   const auto source_of = [&](std::uint16_t tuple) {
     return conntrack::flow_end(netlink::find(flow, tuple).value, family, IPPROTO_TCP,
@@ -73,7 +58,8 @@ std::optional<policy_schema::Connection> connection_of(netlink::Bytes flow, Fami
   auto server = source_of(CTA_TUPLE_REPLY);
   if (!client || !server) return std::nullopt;
   if (client->port.number() < policy_schema::kFirstEphemeralPort &&
-      server->port.number() >= policy_schema::kFirstEphemeralPort && has_missed_handshake(flow)) {
+      server->port.number() >= policy_schema::kFirstEphemeralPort &&
+      conntrack::tcp_info(flow).has_missed_handshake) {
     std::swap(client, server);
   }
   return policy_schema::Connection{.server = *server, .client = *client};
@@ -91,7 +77,7 @@ Endpoint original_destination(netlink::Bytes flow, Family family,
 }
 
 bool can_carry_data(netlink::Bytes flow) {
-  const int state = tcp_state_of(flow);
+  const int state = conntrack::tcp_info(flow).state;
   return state != TCP_CONNTRACK_TIME_WAIT && state != TCP_CONNTRACK_CLOSE;
 }
 
@@ -244,7 +230,7 @@ Result<SweepResult> sweep_connections(netlink::Socket& socket,
       if (verdict == FlowVerdict::denied) {
         if (flows.size() < kMaxDeniedFlows) flows.emplace_back(flow.begin(), flow.end());
       } else if (verdict != FlowVerdict::allowed && result.tolerated.size() < kMaxDeniedFlows &&
-                 tcp_state_of(flow) == TCP_CONNTRACK_ESTABLISHED) {
+                 conntrack::tcp_info(flow).state == TCP_CONNTRACK_ESTABLISHED) {
         result.tolerated.insert(
             {connection->client.address, connection->server, Protocol::tcp,
              verdict == FlowVerdict::own_node ? CallerKind::own_node : CallerKind::client});
