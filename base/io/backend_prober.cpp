@@ -7,8 +7,10 @@
 #include <boost/asio/ip/unicast.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
+#include <boost/asio/this_coro.hpp>
 
 #include "base/io/to_asio.hpp"
+#include "base/io/token.hpp"
 #include "base/policy_labels.hpp"
 #include "base/result.hpp"
 
@@ -81,6 +83,11 @@ void BackendProber::start(const Endpoint& backend, bool is_protected,
     });
     return;
   }
+  if (options_.is_uncounted && !is_protected) {
+    ErrorCode ignored;  // connecting reports it again
+    probe->socket.open(to_asio<tcp::endpoint>(backend).protocol(), ignored);
+    probe->socket.set_option(asio::ip::unicast::hops{kProbeTtl}, ignored);
+  }
   probe->deadline.async_wait([probe](const ErrorCode& error) {
     if (error) return;
     probe->expired = true;
@@ -98,6 +105,25 @@ void BackendProber::start(const Endpoint& backend, bool is_protected,
 
 void BackendProber::stop() {
   for (const auto& probe : std::exchange(in_flight_, {})) probe->close();
+}
+
+asio::awaitable<std::map<Endpoint, ProbeResult>> probe_endpoints(std::set<Endpoint> endpoints,
+                                                                 Duration timeout) {
+  const auto executor = co_await asio::this_coro::executor;
+  std::map<Endpoint, ProbeResult> results;
+  asio::steady_timer finished{executor, TimePoint::max()};
+  // If the coroutine is canceled, the prober's destructor ends the probes.
+  const auto prober = std::make_shared<BackendProber>(
+      executor,
+      BackendProber::Options{.timeout = timeout, .requires_route = true, .is_uncounted = true});
+  for (const Endpoint& endpoint : endpoints) {
+    prober->start(endpoint, false, [&, endpoint](ProbeResult result) {
+      results.emplace(endpoint, result);
+      if (results.size() == endpoints.size()) finished.cancel();
+    });
+  }
+  while (results.size() < endpoints.size()) co_await finished.async_wait(kToken);
+  co_return results;
 }
 
 }  // namespace muster

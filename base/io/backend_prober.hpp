@@ -1,10 +1,12 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <set>
 
 #include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
 
 #include "base/endpoint.hpp"
 #include "base/probe_schedule.hpp"
@@ -20,10 +22,12 @@ class BackendProber : public std::enable_shared_from_this<BackendProber> {
 
   struct Options {
     Duration timeout;
-    bool requires_route;  // a backend without a route on this node is unreachable
+    bool requires_route;        // a backend without a route on this node is unreachable
+    bool is_uncounted = false;  // network policy may refuse the probes, but reports no caller
   };
 
-  explicit BackendProber(boost::asio::any_io_executor control, Options options = {kTimeout, false})
+  explicit BackendProber(boost::asio::any_io_executor control,
+                         Options options = {kTimeout, false, false})
       : control_{std::move(control)}, options_{options} {}
   BackendProber(const BackendProber&) = delete;
   BackendProber& operator=(const BackendProber&) = delete;
@@ -42,5 +46,10 @@ class BackendProber : public std::enable_shared_from_this<BackendProber> {
   std::set<std::shared_ptr<Probe>> in_flight_;
   unsigned next_port_ = 0;  // counts the source ports used for protected backends
 };
+
+/// Probes the endpoints concurrently, and returns a result for each. Network policy may refuse
+/// these probes, and an endpoint without a route is unreachable.
+boost::asio::awaitable<std::map<Endpoint, ProbeResult>> probe_endpoints(
+    std::set<Endpoint> endpoints, Duration timeout);
 
 }  // namespace muster
