@@ -1,43 +1,22 @@
 """Clients outside the cluster connect to VIPs that a node announces with BIRD. MUSTER_LB_DRIVER selects the driver."""
 
 import contextlib
-import os
-import pathlib
 import time
 
 import pytest
 
-from testkit import LIMIT, MUSTER, require_programs, run, skip, wait_until
+from testkit import LIMIT, require_programs, wait_until
+from testkit.drivers import DRIVER, daemon_program
 from testkit.overlay import Overlay
 from testkit.routing import (CLIENT, MASTER_CONFIG, PRIVATE_PREFIX, PRIVATE_RANGE, VIP_RANGE, connect_through, direct_config, make_router,
                              node_bird, path, router_bird, router_master, vip_address, wait_for_direct_paths, wait_for_path)
 
-DRIVER = os.environ.get("MUSTER_LB_DRIVER", "nft")
 PORT = 8080
 # One VIP for each kind of backend. Node 1 announces the VIPs.
 BACKENDS = {"remote-host": "10.71.0.2", "local-host": "10.71.0.1", "remote-container": "10.128.2.2", "local-container": "10.128.1.2"}
 VIPS = "".join(f'[[vip]]\nname = "{name}:80"\nbackends = ["{address}:{PORT}"]\n' for name, address in BACKENDS.items())
 
 require_programs("bird", "dig")
-
-
-@contextlib.contextmanager
-def daemon_program(directory):
-    """Yields the daemon's program and its [lb] keys. The bpf driver gets an empty cgroup and a private BPF file system."""
-    if DRIVER != "bpf":
-        yield MUSTER, ""
-        return
-    mounts = run("findmnt", "--noheadings", "--types", "cgroup2", "--output", "TARGET").stdout.split()
-    if not mounts:
-        skip("the cgroup2 hierarchy is not mounted")
-    cgroup, wrapper = pathlib.Path(mounts[0], f"muster-test.{os.getpid()}"), directory / "muster"
-    wrapper.write_text(f'#!/bin/sh -e\nmount -t bpf bpf /sys/fs/bpf\nmount -t cgroup2 none /sys/fs/cgroup\nexec "{MUSTER}" "$@"\n')
-    wrapper.chmod(0o755)
-    cgroup.mkdir()
-    try:
-        yield wrapper, f'bpf_cgroup = "/sys/fs/cgroup/{cgroup.name}"\n'
-    finally:
-        cgroup.rmdir()
 
 
 @pytest.fixture(scope="module")
