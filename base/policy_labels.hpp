@@ -41,4 +41,9 @@ inline constexpr std::uint16_t kLastProbePort = 599;
 inline constexpr std::uint8_t kProbeTtl = 255;
 inline constexpr std::uint8_t kMinProbeTtl = 240;  // on arrival
 
+/// The packet priority of the segments with which a node wakes and resets the clients of ended
+/// tasks. Policy lets them pass. A container cannot forge it, because the kernel clears the
+/// priority of a packet that leaves a network namespace.
+inline constexpr std::uint32_t kWakePriority = 0x6d750000;
+
 }  // namespace muster

@@ -133,6 +133,7 @@ struct Config {
     bool enabled = true;
     std::string driver = "auto";  // or "ipvs", "nft", "bpf"
     std::string ipset_helper = "/run/muster-ipset.sock";
+    bool reset_dead_connections = true;
   };
   struct Edge : muster::edge::EdgeOptions {
     bool enabled = false;              // the file has an [edge] section

@@ -111,6 +111,12 @@ void read_lb(Section lb, Config::Lb& out) {
   lb.boolean("forward_accept", out.forward_accept,
              {"Add rules that accept container traffic to VIPs, and overlay network traffic, in "
               "host firewalls that drop it"});
+  lb.boolean(
+      "reset_dead_connections", out.reset_dead_connections,
+      {.meaning =
+           "Reset the [TCP connections that hang](../guides/vips.md#connections-to-dead-tasks) "
+           "because their task has ended or was lost",
+       .live = true});
   read_outside_clients(lb, out);
   read_namespaces(lb, out);
   lb.finish();

@@ -61,6 +61,7 @@ foreach(kernel ${kernels})
     endif()
     muster_vm_test("${driver}, all scenarios" ${kernel} "vm;long" "MUSTER_LB_DRIVER=${driver} ${scenarios} '${filter}'")
     muster_vm_test("${driver}, overlay, policy and outside clients" ${kernel} "vm;long" "MUSTER_LB_DRIVER=${driver} ${pytest} ${tests_with_a_driver}")
+    muster_vm_test("${driver}, dead connections" ${kernel} "vm;long" "MUSTER_LB_DRIVER=${driver} ${pytest} e2e/lb/dead_connections_test.py")
     if(NOT driver STREQUAL bpf)  # the matrix has no cgroup for it
       muster_vm_test("${driver}, the policy matrix" ${kernel} "vm;long"
         "MUSTER_LB_DRIVER=${driver} POLICY_MATRIX=all ${pytest} -k 'not trace' e2e/policy/policy_matrix_test.py")

@@ -5,7 +5,7 @@ set_source_files_properties(unit/lb/forward_test.cpp unit/lb/ipvs_plan_test.cpp 
 muster_test(lb_core_test LABEL unit
   SOURCES unit/lb/calls_test.cpp unit/lb/range_conflicts_test.cpp unit/lb/forward_test.cpp unit/lb/ipset_protocol_test.cpp unit/lb/netns_test.cpp unit/lb/outliers_test.cpp unit/lb/plan_test.cpp unit/lb/slots_test.cpp unit/lb/slow_start_test.cpp unit/lb/probe_schedule_test.cpp unit/lb/vip_table_test.cpp
     unit/lb/vip_outages_test.cpp
-    unit/lb/superseded_test.cpp unit/lb/canary_test.cpp unit/lb/least_connections_test.cpp unit/lb/least_connections_sim_test.cpp
+    unit/lb/departed_tasks_test.cpp unit/lb/superseded_test.cpp unit/lb/canary_test.cpp unit/lb/least_connections_test.cpp unit/lb/least_connections_sim_test.cpp
   DEPENDS muster::lb::core)
 muster_test(lb_io_test LABEL unit
   SOURCES unit/lb/balancer_test.cpp unit/lb/connections_test.cpp unit/lb/fake_driver_test.cpp unit/lb/ipset_client_test.cpp unit/lb/ipvs_plan_test.cpp unit/lb/limits_test.cpp unit/lb/netlink_test.cpp unit/lb/programmer_test.cpp unit/lb/backend_prober_test.cpp
@@ -86,6 +86,7 @@ muster_pytest("lb: least_connections and canaries, also with an earlier release"
 muster_pytest("lb: a restart keeps the backends, and flows to a missing VIP are flushed" e2e/lb/lb_restart_test.py SELECT "not slow")
 muster_pytest("lb: a restart does not hide a VIP without backends, or wait for a dead agent" e2e/lb/lb_restart_test.py SELECT slow LABELS long TIMEOUT 600)
 muster_pytest("lb: VIP and egress connections that begin during a firewall reload complete" e2e/lb/firewall_reload_test.py)
+muster_pytest("lb: dead connections end, and working ones stay" e2e/lb/dead_connections_test.py TIMEOUT 600)
 muster_pytest("lb: a UDP flow that begins while rules are missing recovers" e2e/lb/udp_repair_test.py)
 muster_pytest("service map: callers on the host network and in containers are identified" e2e/lb/calls_test.py)
 if(TARGET muster-ipset)

@@ -1,18 +1,17 @@
 #include "lb/core/superseded.hpp"
 
 #include <algorithm>
-#include <iterator>
 
 #include "base/policy_labels.hpp"
 
 namespace muster::lb {
 
-void SupersededEndpoints::add(const Task& task) {
-  const auto is_own = [this](const IpAddress& address) {
-    return std::ranges::find(node_, address) != node_.end();
+std::set<Endpoint> tcp_endpoints(const Task& task, std::span<const IpAddress> node) {
+  const auto is_own = [node](const IpAddress& address) {
+    return std::ranges::find(node, address) != node.end();
   };
   const bool local = std::ranges::any_of(task.agent_addresses, is_own);
-  std::set<Endpoint>& endpoints = task.exclusion == Exclusion::superseded ? superseded_ : in_use_;
+  std::set<Endpoint> endpoints;
   for (const TaskPort& port : task.ports) {
     if (port.protocol == "udp") continue;
     // On any other node, a loopback or bridge address belongs to an unrelated process.
@@ -25,11 +24,20 @@ void SupersededEndpoints::add(const Task& task) {
       if (!is_own(address)) endpoints.insert({address, *port.container_port});
     }
   }
+  return endpoints;
+}
+
+void SupersededEndpoints::add(const Task& task) {
+  std::set<Endpoint> endpoints = tcp_endpoints(task, node_);
+  if (task.exclusion != Exclusion::superseded) return in_use_.merge(endpoints);
+  for (const Endpoint& endpoint : endpoints) superseded_.emplace(endpoint, task.id);
 }
 
 std::set<Endpoint> SupersededEndpoints::endpoints() const {
   std::set<Endpoint> unshared;
-  std::ranges::set_difference(superseded_, in_use_, std::inserter(unshared, unshared.end()));
+  for (const auto& [endpoint, task] : superseded_) {
+    if (!in_use_.contains(endpoint)) unshared.insert(endpoint);
+  }
   return unshared;
 }
 

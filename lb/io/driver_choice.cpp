@@ -170,10 +170,11 @@ class Succession final : public Driver {
     if (!outside) return outside.error();
     if (*outside > 0) all.push_back("nftables table " + table_ + "_outside");
     auto socket = netlink::Socket::open(NETLINK_NETFILTER);
-    const auto watch =
-        socket ? muster::nft::remove_tables(*socket, table_ + "_self_test") : std::size_t{0};
-    if (!watch) return watch.error();
-    if (*watch > 0) all.push_back("nftables table " + table_ + "_self_test");
+    for (const std::string& name : {table_ + "_self_test", table_ + "_wake"}) {
+      const auto count = socket ? muster::nft::remove_tables(*socket, name) : std::size_t{0};
+      if (!count) return count.error();
+      if (*count > 0) all.push_back("nftables table " + name);
+    }
     for (const std::string_view name : {"nft", "ipvs"}) {
       const auto gone = make(name, table_, helper_)->cleanup();
       if (!gone) return gone.error();

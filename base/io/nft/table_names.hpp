@@ -16,10 +16,11 @@ inline constexpr const char* kTunnelTable = "muster_tunnel";
 inline constexpr const char* kDirectTable = "muster_direct";
 inline constexpr const char* kPolicyTable = "muster_policy";
 inline constexpr const char* kSelfTestTable = "muster_self_test";
+inline constexpr const char* kWakeTable = "muster_wake";
 
-inline constexpr std::array<std::string_view, 9> kTables{
-    kVipTable,    kIpvsTable,   kOutsideTable, kDnsTable,     kContainerTable,
-    kTunnelTable, kDirectTable, kPolicyTable,  kSelfTestTable};
+inline constexpr std::array<std::string_view, 10> kTables{
+    kVipTable,    kIpvsTable,   kOutsideTable, kDnsTable,      kContainerTable,
+    kTunnelTable, kDirectTable, kPolicyTable,  kSelfTestTable, kWakeTable};
 
 inline bool is_muster_table(std::string_view name) {
   return std::ranges::find(kTables, name) != kTables.end();

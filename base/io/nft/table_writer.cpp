@@ -217,12 +217,16 @@ void TableWriter::compare(std::uint32_t operation, netlink::Bytes value) {
 }
 
 void TableWriter::mask(netlink::Bytes bits) {
+  bitwise(bits, std::vector<std::uint8_t>(bits.size()));
+}
+
+void TableWriter::bitwise(netlink::Bytes bits, netlink::Bytes inverted) {
   expression("bitwise", [&] {
     out_.u32_be(NFTA_BITWISE_SREG, kReg);
     out_.u32_be(NFTA_BITWISE_DREG, kReg);
     out_.u32_be(NFTA_BITWISE_LEN, static_cast<std::uint32_t>(bits.size()));
     data(NFTA_BITWISE_MASK, bits);
-    data(NFTA_BITWISE_XOR, std::vector<std::uint8_t>(bits.size()));
+    data(NFTA_BITWISE_XOR, inverted);
   });
 }
 

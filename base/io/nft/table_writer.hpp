@@ -132,6 +132,8 @@ class TableWriter {
   // Matches, on kReg where they do not load for themselves.
   void compare(std::uint32_t operation, netlink::Bytes value);
   void mask(netlink::Bytes bits);
+  /// Computes (kReg & bits) ^ inverted.
+  void bitwise(netlink::Bytes bits, netlink::Bytes inverted);
   void match_protocol(Protocol protocol);
   void match_range(const Prefix& range);
   /// ct state new, ct status dnat: one bit of a number that conntrack keeps.

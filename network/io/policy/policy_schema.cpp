@@ -252,6 +252,11 @@ void Writer::add_fixed_sets(const NodeFile& node) {
 void Writer::add_rejection(std::string_view name, bool enforce, const std::vector<Prefix>& ranges) {
   const int verdict = enforce ? NF_DROP : NF_ACCEPT;
   chain(name);
+  accept_if(name, [this] {
+    match_conntrack(NFT_CT_STATE, NF_CT_STATE_UNTRACKED_BIT);
+    meta_load(NFT_META_PRIORITY, nft::kReg);
+    compare(NFT_CMP_EQ, nft::octets_of(kWakePriority));
+  });
   // An invalid packet may belong to the container's own connection, which a reset would end.
   rule(name, [&] {
     match_conntrack(NFT_CT_STATE, NF_CT_STATE_INVALID_BIT);

@@ -1,0 +1,186 @@
+#include "daemon/lb/dead_connections.hpp"
+
+#include <cerrno>
+#include <map>
+#include <set>
+#include <spdlog/spdlog.h>
+#include <utility>
+#include <vector>
+
+#include "base/io/backend_prober.hpp"
+#include "base/io/cpu_time.hpp"
+#include "base/io/either.hpp"
+#include "base/io/local_addresses.hpp"
+#include "base/io/token.hpp"
+#include "base/io/worker.hpp"
+#include "daemon/config.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr Duration kDepartedProbeTimeout{3500};  // three SYNs
+/// Each probe needs a descriptor. Further endpoints wait for the next round.
+constexpr std::size_t kMaxDepartedProbes = 500;
+
+}  // namespace
+
+DeadConnections::DeadConnections(Runtime& runtime, const cluster::Table& view, ClientWaker& waker,
+                                 ResetReporter& reporter)
+    : runtime_{runtime},
+      view_{view},
+      waker_{waker},
+      reporter_{reporter},
+      timer_{runtime.control()} {}
+
+void DeadConnections::record(const ClusterDelta& delta) {
+  if (!runtime_.config.lb.reset_dead_connections) return;
+  departed_.record(delta, Clock::now());
+  if (departed_.next_round() < timer_.expiry()) timer_.cancel();
+}
+
+void DeadConnections::reload() {
+  if (!runtime_.config.lb.reset_dead_connections) departed_ = {};
+}
+
+boost::asio::awaitable<void> DeadConnections::run() {
+  for (;;) {
+    timer_.expires_at(departed_.next_round());
+    co_await timer_.async_wait(kToken);
+    co_await leave_if_cancelled();
+    if (Clock::now() >= departed_.next_round()) co_await run_round();
+  }
+}
+
+boost::asio::awaitable<void> DeadConnections::run_round() {
+  const auto has_suspects = [this] {  // a task can return during any step
+    std::erase_if(suspects_, [this](const auto& one) { return !departed_.contains(one); });
+    return !suspects_.empty();
+  };
+  suspects_ = departed_.begin_round(local_addresses(), Clock::now());
+  if (has_suspects()) co_await keep_connected();
+  if (has_suspects()) co_await keep_unreachable();
+  if (has_suspects()) co_await keep_replaceable();
+  if (has_suspects()) co_await keep_silent();
+  if (has_suspects()) co_await reset_suspects();
+  suspects_.clear();
+  connections_.clear();
+}
+
+boost::asio::awaitable<void> DeadConnections::keep_connected() {
+  Result<lb::TcpConnections> found;
+  auto finding = run_metered([&] { found = lb::find_open_connections(endpoint_set(suspects_)); });
+  co_await std::move(finding);
+  if (!found) {
+    reporter_.report_error("cannot list the connections to ended tasks: " +
+                           found.error().message() + "; load the module nf_conntrack_netlink");
+    for (const auto& one : std::exchange(suspects_, {})) departed_.retry(one);
+    co_return;
+  }
+  connections_ = std::move(*found);
+  std::set<Endpoint> connected;
+  for (const lb::TcpConnection& one : connections_) connected.insert(one.server);
+  for (const auto& one : std::exchange(suspects_, {})) {
+    if (!connected.contains(one.endpoint)) {
+      departed_.forget(one);
+    } else if (suspects_.size() < kMaxDepartedProbes) {
+      suspects_.push_back(one);
+    }
+  }
+}
+
+boost::asio::awaitable<void> DeadConnections::keep_unreachable() {
+  auto probing = probe_endpoints(endpoint_set(suspects_), kDepartedProbeTimeout);
+  const std::map<Endpoint, ProbeResult> results = co_await std::move(probing);
+  lb::DepartedEndpoints responding;
+  for (const auto& one : std::exchange(suspects_, {})) {
+    const ProbeResult result = results.at(one.endpoint);
+    const bool responds = result == ProbeResult::accepted || result == ProbeResult::refused;
+    (responds ? responding : suspects_).push_back(one);
+  }
+  release(responding);
+}
+
+boost::asio::awaitable<void> DeadConnections::keep_replaceable() {
+  // The wait starts before the search, so that a task which starts meanwhile is not missed.
+  std::erase_if(suspects_, [this](const auto& one) { return !departed_.start_waiting(one); });
+  if (suspects_.empty()) co_return;
+  auto searching = run_metered([this, tasks = view_.list()] {
+    const std::vector<IpAddress> node = local_addresses();
+    lb::Alternatives alternatives{suspects_, node};
+    for (const auto& task : tasks) alternatives.add(task->task());
+    std::erase_if(suspects_, [&](const auto& one) { return !alternatives.allow_reset(one); });
+  });
+  co_await std::move(searching);
+}
+
+/// A firewall can drop the probe and still pass open connections, so these are tested too.
+boost::asio::awaitable<void> DeadConnections::keep_silent() {
+  auto checking = waker_.check(connections_to(suspects_));
+  const lb::KeepaliveResults results = co_await std::move(checking);
+  lb::DepartedEndpoints responding;
+  for (const auto& one : std::exchange(suspects_, {})) {
+    if (results.alive.contains(one.endpoint)) {
+      responding.push_back(one);
+    } else if (results.silent.contains(one.endpoint)) {
+      suspects_.push_back(one);
+    } else if (departed_.contains(one) && !departed_.retry(one)) {
+      spdlog::info(
+          "lb: cannot test the connections to task {}, so they are not reset: their clients have "
+          "exited, or a firewall drops untracked packets from this node to them",
+          one.task->id.str());
+    }
+  }
+  release(responding);
+}
+
+boost::asio::awaitable<void> DeadConnections::reset_suspects() {
+  lb::TcpResets resets;
+  auto resetting =
+      run_metered([&] { resets = lb::reset_tcp_connections(connections_to(suspects_)); });
+  co_await std::move(resetting);
+  waker_.wake(resets.unnotified, lb::Wake::reset);
+  // Without CONFIG_INET_DIAG_DESTROY, the waker also resets the clients on the host.
+  const bool has_failed = resets.error && resets.error.value() != EOPNOTSUPP;
+  if (has_failed) {
+    reporter_.report_error("cannot reset all connections to ended tasks: " +
+                           resets.error.message() + "; this requires CAP_NET_ADMIN");
+  }
+  std::map<TaskId, std::size_t> counts;
+  for (const auto& one : suspects_) {
+    if (const auto count = resets.counts.extract(one.endpoint)) {
+      counts[one.task->id] += count.mapped();
+    }
+    if (has_failed) {
+      departed_.retry(one);
+    } else {
+      departed_.forget(one);
+    }
+  }
+  for (const auto& [task, count] : counts) reporter_.report_dead(task, count);
+}
+
+boost::asio::awaitable<void> DeadConnections::run_metered(std::function<void()> work) {
+  auto working = on_worker<std::chrono::nanoseconds>(runtime_.conntrack, [&work] {
+    const auto before = thread_cpu_time();
+    work();
+    return thread_cpu_time() - before;
+  });
+  const std::chrono::nanoseconds cost = co_await std::move(working);
+  departed_.add_cost(cost);
+}
+
+lb::TcpConnections DeadConnections::connections_to(const lb::DepartedEndpoints& departed) const {
+  const std::set<Endpoint> servers = endpoint_set(departed);
+  lb::TcpConnections selected;
+  for (const lb::TcpConnection& one : connections_) {
+    if (servers.contains(one.server)) selected.insert(selected.end(), one);
+  }
+  return selected;
+}
+
+void DeadConnections::release(const lb::DepartedEndpoints& responding) {
+  waker_.wake(connections_to(responding), lb::Wake::keepalive);
+  for (const auto& one : responding) departed_.forget(one);
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,58 @@
+#pragma once
+
+#include <functional>
+
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/steady_timer.hpp>
+
+#include "base/cluster_delta.hpp"
+#include "cluster/core/table.hpp"
+#include "daemon/lb/client_waker.hpp"
+#include "daemon/lb/reset_reporter.hpp"
+#include "daemon/runtime.hpp"
+#include "lb/core/departed_tasks.hpp"
+
+namespace muster::daemon {
+
+/// Ends the TCP connections that hang because their task has ended or was lost, and keeps those
+/// that still work. docs/adr/016-dead-connections.md has the rule. Control thread only.
+class DeadConnections {
+ public:
+  /// All arguments must outlive this object.
+  DeadConnections(Runtime& runtime, const cluster::Table& view, ClientWaker& waker,
+                  ResetReporter& reporter);
+
+  void record(const ClusterDelta& delta);
+  /// Forgets all tasks if the configuration has turned the resets off.
+  void reload();
+  /// Runs until canceled.
+  boost::asio::awaitable<void> run();
+
+ private:
+  boost::asio::awaitable<void> run_round();
+  // The steps of a round, in order. Each leaves in `suspects_` the endpoints for the next one.
+  boost::asio::awaitable<void> keep_connected();
+  boost::asio::awaitable<void> keep_unreachable();
+  boost::asio::awaitable<void> keep_replaceable();
+  boost::asio::awaitable<void> keep_silent();
+  boost::asio::awaitable<void> reset_suspects();
+
+  /// Runs `work` on the conntrack thread, and adds its CPU time to the round's.
+  boost::asio::awaitable<void> run_metered(std::function<void()> work);
+  lb::TcpConnections connections_to(const lb::DepartedEndpoints& departed) const;
+  /// Forgets endpoints whose host responds. A keepalive ends the connections that the host has
+  /// lost.
+  void release(const lb::DepartedEndpoints& responding);
+
+  Runtime& runtime_;
+  const cluster::Table& view_;
+  ClientWaker& waker_;
+  ResetReporter& reporter_;
+  boost::asio::steady_timer timer_;
+  lb::DepartedTasks departed_;
+  lb::DepartedEndpoints suspects_;
+  /// As of the round's start. A later connection may lead to a successor at the same endpoint.
+  lb::TcpConnections connections_;
+};
+
+}  // namespace muster::daemon
