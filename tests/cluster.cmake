@@ -12,6 +12,8 @@ muster_test(cluster_test LABEL unit
   DEPENDS muster::cluster::core)
 
 muster_pytest("stateful apps: a replaced instance does not come back" e2e/cluster/stateful_test.py TIMED)
+muster_pytest("stateful apps: a dead host leaves no waiting client hanging" e2e/cluster/dead_host_test.py LABELS e2e extended)
+muster_pytest("stateful apps: PostgreSQL moves, and Patroni switches over, as in the guide" e2e/cluster/databases_test.py LABELS long TIMEOUT 900)
 muster_pytest("task identity: other schedulers, and tasks that Marathon no longer wants" e2e/cluster/task_identity_test.py)
 muster_pytest("provenance: old state and other clusters do not spread" e2e/cluster/provenance_test.py TIMEOUT 600)
 muster_pytest("drain: a drained task gets no connections on any node" e2e/cluster/drain_test.py)
