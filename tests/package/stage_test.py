@@ -100,7 +100,7 @@ def test_resume_repeats_everything_after_a_change(project, is_clone):
     assert resume(project) == []
     (project / "README.md").write_text("edited")
     assert resume(project) == ["bpf", "lint"]
-    assert resume(project, "MUSTER_SEED=123") == ["bpf", "lint"]
+    assert resume(project, "MUSTER_SEED=123") == resume(project, "MUSTER_SEED=123", "CXX=other") == ["bpf", "lint"]
 
 
 def test_result_is_not_kept_if_the_source_changed_meanwhile(project):
