@@ -2,8 +2,8 @@
 #
 # Further labels:
 #   unit, sim, scenario, e2e, fuzz       the kind of test
-#   parsers, threads                     the stage asan also runs the test; with `threads`, so does the stage tsan
-#   large                                those two stages omit the test
+#   parsers, threads                     the stage asan also runs the test
+#   large                                that stage omits the test
 #   upgrades                             the test has cases with an earlier release; the stage upgrades also runs it
 #   timing, bpf, vm, docker, page, alerts, extended, lint, long
 #                                        tests/run leaves the test to tests/stage, like those of the area hosts

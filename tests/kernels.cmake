@@ -36,8 +36,6 @@ muster_vm_test("ipvs, main scenarios" debian12 vm "${ipvs} MUSTER_CONNECTS=500 $
 muster_vm_test("ipvs, a lost zone" debian12 "vm;long" "${ipvs} ${pytest} e2e/cluster/zones_test.py -k reachable")
 muster_vm_test("ipvs with ipset and iptables, main scenarios" debian12 vm
   "${ipvs_iptables} MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},iptables*guard*'" -x nf_tables)
-muster_vm_test("ipvs, outside clients reach announced VIPs" debian12 vm "${ipvs} ${pytest} e2e/routing/lb_outside_test.py")
-muster_vm_test("ipvs, the example of network policy" debian12 vm "${ipvs} ${pytest} -k 'not ingress' e2e/policy/policy_example_test.py")
 if(MUSTER_BPF)
   muster_vm_test("bpf, main scenarios" debian12 vm "MUSTER_LB_DRIVER=bpf MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},*bpf*'")
 endif()

@@ -27,8 +27,8 @@ set(load_sensitive "many namespaces are served, and a change reaches them all")
 set_tests_properties("${load_sensitive}" PROPERTIES PROCESSORS 4)
 set_tests_properties("bpf:${load_sensitive}" PROPERTIES RUN_SERIAL TRUE)
 
-# These cases test models and size limits rather than parsers or threads, and take minutes under a sanitizer. The stages asan and
-# tsan leave them to asan_full and tsan_full.
+# These cases test models and size limits rather than parsers or threads, and take minutes under a sanitizer. The stage asan
+# leaves them to asan_full.
 set_tests_properties(
   "edge proxy: HAProxy matches the cluster after any sequence of events"
   "edge routes: 10,000 random sets of labels go where marathon-lb's rules send them"

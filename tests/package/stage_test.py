@@ -37,13 +37,13 @@ def project(directory, monkeypatch):
     return directory
 
 
-def test_sanitizer_stages_run(project):
+def test_sanitizer_stage_runs(project):
     done = run(project / "tests/stage", "ci", check=True)
-    assert {("asan", "passed"), ("tsan", "passed")} <= {tuple(line.split()[:2]) for line in done.stdout.splitlines()}
+    assert ("asan", "passed") in {tuple(line.split()[:2]) for line in done.stdout.splitlines()}
 
 
 @pytest.mark.parametrize("stage, program, arguments", [
-    ("lint", "tests/lint", ""), ("lint", "tools/compile-alone", ""), ("asan", "tools/build", "asan"), ("tsan", "tools/build", "tsan")])
+    ("lint", "tests/lint", ""), ("lint", "tools/compile-alone", ""), ("asan", "tools/build", "asan")])
 def test_failure_in_the_background_fails_its_stage(project, stage, program, arguments):
     # Like a compiler warning, the failure does not recur.
     write_stub(project / program, f'[ "$1" != "{arguments}" ] || [ -e failed ] || {{ touch failed; echo the cause; exit 1; }}')
