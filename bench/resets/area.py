@@ -53,7 +53,8 @@ def recovery_seconds() -> float:
         began = time.monotonic()
         overlay.master.end_task(server.task_id, "TASK_UNREACHABLE")
         wait_until(lambda: all(map(has_ended, clients)), "the clients are reset")
-        return time.monotonic() - began
+        elapsed = time.monotonic() - began
+    return elapsed
 
 
 def fill_conntrack(node: Node, count: int) -> None:
