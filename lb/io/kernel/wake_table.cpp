@@ -159,6 +159,15 @@ class WakeRules : private muster::nft::TableWriter {
       match_flags(kFin | kSyn | kRst | kAck, kAck);
       jump(NFT_GOTO, "convert");
     });
+    // NAT inside a container refuses the SYN, although the connection behind it works. Conntrack
+    // must not see that reset, which has the sequence number 0.
+    tcp_rule(name, [this] {
+      match_flags(kRst, kRst);
+      match_set(kConvertSet, Sender::client);
+      payload(NFT_PAYLOAD_TRANSPORT_HEADER, kSequenceOffset, 4, kReg);
+      compare(NFT_CMP_EQ, std::array<std::uint8_t, 4>{});
+      end(NF_DROP);
+    });
   }
 
   void handle_server_segments(const char* name) {

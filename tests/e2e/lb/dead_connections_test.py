@@ -96,6 +96,9 @@ def scene():
         scene.clients = {"host": node, "bridge": add_bridge_client(scene, node), "overlay": scene.launch(node, "client", "client", "nobody")}
         node.configure(scene.config, scene.lb)
         scene.restart(node, scene.program)
+        if DRIVER != "bpf":  # the servers' node also tracks the connections, but has no cgroup
+            scene.nodes[1].configure(scene.config, scene.lb)
+            scene.restart(scene.nodes[1])
         scene.stack.enter_context(node.listen(80))  # a host process uses the VIPs' port
         scene.stack.enter_context(balanced_by_driver())
         yield scene
@@ -136,6 +139,8 @@ def test_dead_connections_are_reset_and_reported(scene):
         assert f" {len(service.connections)} connections" in report
     assert scene.node.api.metric(RESETS) - before == sum(len(service.connections) for service in services)
     assert scene.node.api.metric("muster_lb_connection_reset_errors_total") == 0
+    assert scene.nodes[1].api.metric(RESETS) == 0
+    assert "packets 0 " in scene.node.sh("nft list counter ip muster_policy denied")
     if DRIVER == "ipvs":
         wait_until(lambda: "ESTABLISHED" not in scene.node.sh("cat /proc/net/ip_vs_conn"), "IPVS counts no active connection",
                    detail=lambda: scene.node.sh("cat /proc/net/ip_vs_conn"))
