@@ -9,6 +9,7 @@ from testkit import LIMIT, require_programs, wait_until
 from testkit.cluster import Cluster
 from testkit.connections import has_ended
 from testkit.haproxy import EDGE_CONFIG, haproxy
+from testkit.netns import Namespace
 
 MASTER = "10.66.0.250:5050"
 NODE, DEAD = 1, 3
@@ -89,3 +90,36 @@ def test_connections_end_only_when_the_host_is_dead_and_reported(directory):
         assert all(map(responder, to_live))
         changes = cluster.muster(NODE, "changes").stdout
         assert all(f"to task {task}" in changes for task in lost)
+
+
+def test_healed_partition_keeps_the_connections_to_a_muster_single_task(directory):
+    """Two nodes are partitioned together. Afterward, they learn that the task has left the view, although it has never ended."""
+    (directory / "server.py").write_text(SERVER)
+    singles = [apps(directory / "server.py")[0] | {"id": f"/db{number}", "instances": 1, "labels": {"MUSTER_SINGLE": "true"},
+                                                   "portDefinitions": [{"port": 0}]} for number in range(5)]
+    with Cluster(singles, nodes=5) as cluster:
+        cluster.wait_for_members()
+        publisher = cluster.publisher()
+        minority = node, host = [one for one in cluster.nodes if one != publisher][-2:]
+        task, = (one for one in cluster.listing()["tasks"] if one["node"] == f"node{host}")
+        with cluster.entered(node):
+            wait_until(lambda: Namespace().connects(f"10.66.0.{host}", int(task["address"].split(":")[1])), "the task listens")
+            client = socket.create_connection(tuple(task["address"].split(":")), LIMIT)
+
+        def is_listed(on):
+            return any(one["id"] == task["task"] for one in cluster.get(on, "/v1/tasks"))
+
+        wait_until(lambda: is_listed(node))
+        others = ", ".join(f"10.66.0.{one}" for one in (*cluster.nodes, 250, 251) if one not in minority)
+        for one in minority:
+            cluster.run(one, "nft", f"table ip test {{ chain i {{ type filter hook input priority 0; ip saddr {{ {others} }} drop; }};"
+                                    f"chain o {{ type filter hook postrouting priority 0; ip daddr {{ {others} }} drop; }}; }}", check=True)
+        time.sleep(30)  # Mesos takes 75 s by default
+        cluster.inject_faults(MASTER, *({"fault": "agent", "act": "unreachable", "node": one} for one in minority), via=publisher)
+        wait_until(lambda: not is_listed(publisher), "the majority removes the task")
+        for one in minority:
+            cluster.run(one, "nft", "delete table ip test", check=True)
+        wait_until(lambda: not is_listed(node), "the minority removes the task")
+        time.sleep(5)
+        with client:
+            assert responder(client) == task["task"]
