@@ -13,6 +13,9 @@ muster_test(cluster_test LABEL unit
 
 muster_pytest("stateful apps: a replaced instance does not come back" e2e/cluster/stateful_test.py TIMED)
 muster_pytest("stateful apps: a dead host leaves no waiting client hanging" e2e/cluster/dead_host_test.py LABELS e2e extended)
+muster_pytest("stateful apps: resets without gossip, under hold-down and beside task churn" e2e/lb/lost_tasks_test.py
+  SELECT "not timed" LABELS e2e extended)
+muster_pytest("stateful apps: the old node's reset reaches a container" e2e/lb/lost_tasks_test.py SELECT timed LABELS e2e timing)
 muster_pytest("stateful apps: PostgreSQL moves, and Patroni switches over, as in the guide" e2e/cluster/databases_test.py LABELS long TIMEOUT 900)
 muster_pytest("task identity: other schedulers, and tasks that Marathon no longer wants" e2e/cluster/task_identity_test.py)
 muster_pytest("provenance: old state and other clusters do not spread" e2e/cluster/provenance_test.py TIMEOUT 600)

@@ -86,7 +86,7 @@ muster_pytest("lb: least_connections and canaries, also with an earlier release"
 muster_pytest("lb: a restart keeps the backends, and flows to a missing VIP are flushed" e2e/lb/lb_restart_test.py SELECT "not slow")
 muster_pytest("lb: a restart does not hide a VIP without backends, or wait for a dead agent" e2e/lb/lb_restart_test.py SELECT slow LABELS long TIMEOUT 600)
 muster_pytest("lb: VIP and egress connections that begin during a firewall reload complete" e2e/lb/firewall_reload_test.py)
-muster_pytest("lb: dead connections end, and working ones stay" e2e/lb/dead_connections_test.py TIMEOUT 600)
+muster_pytest("lb: dead connections end, and working ones stay" e2e/lb/dead_connections_test.py LABELS e2e extended TIMEOUT 600)
 muster_pytest("lb: a UDP flow that begins while rules are missing recovers" e2e/lb/udp_repair_test.py)
 muster_pytest("service map: callers on the host network and in containers are identified" e2e/lb/calls_test.py)
 if(TARGET muster-ipset)
