@@ -1,6 +1,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -11,7 +12,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/steady_timer.hpp>
 
-#include "cluster/core/participant.hpp"
+#include "cluster/core/coordinator.hpp"
 #include "daemon/gossip/cluster_query.hpp"
 #include "daemon/gossip/gossip_health.hpp"
 #include "daemon/gossip/node_identity.hpp"
@@ -25,7 +26,7 @@ namespace muster::daemon {
 
 /// Connects this node to the others: membership, the publisher election, this node's tags, and
 /// replication. Without gossip, there are no members, and tags and records go nowhere.
-class GossipModule final : public Module {
+class GossipModule final : public Module, private cluster::CoordinatorIo {
  public:
   using Tags = std::map<std::string, std::string>;
 
@@ -121,14 +122,25 @@ class GossipModule final : public Module {
   gossip::NodeCallbacks node_callbacks();
   Tags metadata() const;
   void advertise_agent_id();
-  bool reaches_master() const;
   void tick();
   void elect();
-  void perform(cluster::Steps steps);
   asio::awaitable<void> run_leader_queries();
   void update_status(const std::vector<Member>& members);
   void on_members(const std::vector<Member>& changed);
   void record_member_changes(const std::vector<Member>& changed);
+
+  // cluster::CoordinatorIo
+  void stop_publishing() override;
+  void discard_foreign_shards() override;
+  void discard_published_shards() override;
+  void set_election_tags(Tags tags) override;
+  void begin_publishing() override;
+  void read_replica(std::function<void()> on_start) override;
+  MasterSession master_session() const override;
+  void set_observing(bool observes) override;
+  void request_snapshot() override;
+  void query_leader() override;
+  void dispose(std::shared_ptr<void> object) override;
 
   Runtime& runtime_;
   ClusterState& state_;
@@ -141,6 +153,7 @@ class GossipModule final : public Module {
   std::optional<Publishers> publishers_;
   prometheus::Gauge* is_publisher_gauge_ = nullptr;
   std::optional<cluster::Participant> participant_;  // empty until listen()
+  std::optional<cluster::Coordinator> coordinator_;  // empty until listen()
   std::unique_ptr<gossip::Node> node_;               // null until listen()
   /// Expires when the masters must be queried for their leader.
   asio::steady_timer query_timer_{runtime_.context, TimePoint::max()};

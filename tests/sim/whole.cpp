@@ -1,12 +1,11 @@
 #include "tests/sim/whole.hpp"
 
-// Connects the cores as daemon/gossip does: gossip's events arrive as callbacks in the order of
-// gossip::Node, each delta replicates the pending records, and elections run twice a second.
+// Connects the cores as daemon/gossip does, with the same cluster::Coordinator. Gossip's events
+// arrive as callbacks in the order of gossip::Node, and each delta replicates the pending records.
 namespace muster::testing {
 namespace {
 
 constexpr Duration kTurn{20};
-constexpr Duration kElectionInterval{500};
 constexpr std::chrono::seconds kUnixTimeAtStart{1'700'000'000};
 
 gossip::sim::NetworkOptions lossy_network(std::uint64_t seed) {
@@ -33,6 +32,53 @@ std::map<std::string, std::string> advertised(std::map<std::string, std::string>
 }
 
 }  // namespace
+
+/// The simulated gossip node and Mesos observer of one daemon.
+class Whole::Io final : public cluster::CoordinatorIo {
+ public:
+  Io(Whole& whole, std::size_t node, Seat& seat) : whole_{whole}, node_{node}, seat_{seat} {}
+
+  void stop_publishing() override { whole_.net.stop_publishing(node_); }
+  void discard_foreign_shards() override { core().discard({""}, whole_.net.node(node_).uid); }
+  void discard_published_shards() override {
+    if (!host().is_older_release) core().discard(cluster::published_prefixes(), {});
+  }
+  void set_election_tags(std::map<std::string, std::string> tags) override {
+    whole_.net.set_tags(node_, advertised(std::move(tags), host()));
+  }
+  void begin_publishing() override {
+    whole_.net.begin_publishing(node_, cluster::published_prefixes());
+  }
+  void read_replica(std::function<void()> on_first_record) override {
+    std::vector<gossip::RecordWrite> all;
+    for (const auto& [id, shard] : core().shards().shards()) {
+      for (const auto& [key, value] : shard.records) all.push_back({id, key, value});
+    }
+    if (on_first_record) seat_.callbacks.push_back(std::move(on_first_record));
+    whole_.queue_records(node_, seat_, std::move(all));
+  }
+
+  MasterSession master_session() const override {
+    const Feed* const master = seat_.observing ? whole_.reach_of(node_) : nullptr;
+    if (master == nullptr) return {};
+    return {.is_live = true, .hides_tasks = master->hides_tasks()};
+  }
+  void set_observing(bool observes) override {
+    seat_.anew = seat_.anew || observes != seat_.observing;  // another connection
+    seat_.observing = observes;
+  }
+  void request_snapshot() override { seat_.anew = true; }
+  void query_leader() override { seat_.querying = true; }
+  void dispose(std::shared_ptr<void> /*object*/) override {}
+
+ private:
+  gossip::Gossip& core() const { return *whole_.net.node(node_).core; }
+  const Host& host() const { return whole_.hosts.at(node_); }
+
+  Whole& whole_;
+  std::size_t node_;
+  Seat& seat_;
+};
 
 Whole::Whole(std::size_t nodes, std::uint64_t seed, AgentOf agents,
              std::map<std::size_t, Host> settings)
@@ -62,6 +108,8 @@ void Whole::restart(std::size_t i, const std::vector<std::byte>& disk) {
   seat.participant.emplace(seat.cluster, node.uid.id(),
                            host.has_masters && host.observes ? "auto" : "no", false,
                            std::map<std::string, std::string>{}, net.now(), std::move(leader));
+  seat.io = std::make_unique<Io>(*this, i, seat);
+  seat.coordinator.emplace(*seat.participant, *seat.io);
   node.tags = advertised(seat.participant->metadata(), host);
   node.access = host.is_older_release ? gossip::AccessRule{} : cluster::accepts_records;
   const auto unix_time = std::chrono::floor<std::chrono::seconds>(wall(i).time_since_epoch());
@@ -121,11 +169,7 @@ void Whole::queue_callbacks(std::size_t i, gossip::Effects& fx) {
     for (const auto& change : changes) changed.push_back(member_of(change.after));
     seat.callbacks.emplace_back([this, i, &seat, changed] {
       deliver(i, seat, seat.cluster.set_members(changed, net.now()));
-      const bool affects_roles = std::ranges::any_of(changed, [](const Member& member) {
-        return member.status != MemberStatus::alive ||
-               member.tag(kRoleKey).value_or("follower") != "follower";
-      });
-      if (affects_roles) elect(i, seat);
+      if (cluster::Coordinator::affects_roles(changed)) elect(i, seat);
     });
   };
   const auto on_shard_lost = [&](const std::string& shard) {
@@ -138,10 +182,8 @@ void Whole::queue_callbacks(std::size_t i, gossip::Effects& fx) {
     queue_records(i, seat, std::move(records));
   };
   const auto on_superseded = [&] {
-    seat.callbacks.emplace_back([this, i, &seat] {
-      perform(i, seat,
-              seat.participant->superseded(members(i), reaches_master(i, seat), net.now()));
-    });
+    seat.callbacks.emplace_back(
+        [this, i, &seat] { seat.coordinator->on_superseded(members(i), net.now()); });
   };
   gossip::deliver_events(fx, on_members, on_shard_lost, on_records, on_superseded);
 }
@@ -169,10 +211,6 @@ std::vector<Member> Whole::members(std::size_t i) const {
   return all;
 }
 
-bool Whole::reaches_master(std::size_t i, const Seat& seat) const {
-  return seat.observing && reach_of(i) != nullptr;
-}
-
 void Whole::turn(std::size_t i, Seat& seat) {
   while (!seat.callbacks.empty()) {
     const auto callback = std::move(seat.callbacks.front());
@@ -181,7 +219,7 @@ void Whole::turn(std::size_t i, Seat& seat) {
   }
   const TimePoint now = net.now();
   if (now >= seat.next_election) {
-    seat.next_election = now + kElectionInterval;
+    seat.next_election = now + cluster::Coordinator::kElectionInterval;
     elect(i, seat);
   }
   hear_master(i, seat);
@@ -192,7 +230,7 @@ void Whole::turn(std::size_t i, Seat& seat) {
 }
 
 void Whole::elect(std::size_t i, Seat& seat) {
-  perform(i, seat, seat.participant->decide(members(i), reaches_master(i, seat), net.now()));
+  seat.coordinator->elect(members(i), net.now());
 }
 
 void Whole::hear_master(std::size_t i, Seat& seat) {
@@ -201,8 +239,7 @@ void Whole::hear_master(std::size_t i, Seat& seat) {
   if (master != nullptr && master->is_frozen()) return;
   if (std::exchange(seat.querying, false)) {
     ++seat.queries;
-    perform(i, seat,
-            seat.participant->leader_queried(master != nullptr ? master->leader() : MesosLeader{}));
+    seat.coordinator->on_leader_response(master != nullptr ? master->leader() : MesosLeader{});
     elect(i, seat);
   }
   if (master == nullptr) seat.anew = true;  // the connection is lost
@@ -210,10 +247,8 @@ void Whole::hear_master(std::size_t i, Seat& seat) {
   seat.cluster.hear_master(now);
   for (Observation& said : master->hear(i, std::exchange(seat.anew, false), now)) {
     auto observation = std::make_shared<Observation>(std::move(said));
-    Steps steps;
-    const bool admitted = seat.participant->admit(*observation, master->leader(), now, steps);
-    perform(i, seat, steps);
-    if (admitted) deliver(i, seat, seat.cluster.begin(std::move(observation), now, wall(i)));
+    if (!seat.coordinator->admit(*observation, master->leader(), now)) continue;
+    deliver(i, seat, seat.cluster.begin(std::move(observation), now, wall(i)));
   }
 }
 
@@ -251,34 +286,6 @@ void Whole::deliver(std::size_t i, Seat& seat, const ClusterDelta& delta) {
   }
   if (seat.cluster.take_wants_snapshot(net.now())) seat.anew = true;
   if (on_delta && !delta.empty()) on_delta(i, delta);
-}
-
-void Whole::perform(std::size_t i, Seat& seat, const Steps& steps) {
-  gossip::Gossip& core = *net.node(i).core;
-  const Host& host = hosts.at(i);
-  if (steps.stop_publishing) net.stop_publishing(i);
-  if (steps.leaves_cluster) core.discard({""}, net.node(i).uid);
-  if (steps.discard_replica && !host.is_older_release) {
-    core.discard(cluster::published_prefixes(), {});
-  }
-  if (steps.metadata) net.set_tags(i, advertised(*steps.metadata, host));
-  if (steps.begin_publishing) net.begin_publishing(i, cluster::published_prefixes());
-  if (steps.read_replica) {
-    std::vector<gossip::RecordWrite> all;
-    for (const auto& [id, shard] : core.shards().shards()) {
-      for (const auto& [key, value] : shard.records) all.push_back({id, key, value});
-    }
-    if (steps.discard_replica) {
-      seat.callbacks.emplace_back([&seat] { seat.participant->begin_new_replica(); });
-    }
-    queue_records(i, seat, std::move(all));
-  }
-  if (steps.observe) {
-    seat.anew = seat.anew || *steps.observe != seat.observing;  // another connection
-    seat.observing = *steps.observe;
-  }
-  if (steps.observe_anew) seat.anew = true;
-  if (steps.query_leader) seat.querying = true;
 }
 
 }  // namespace muster::testing

@@ -14,7 +14,7 @@
 
 #include <doctest/doctest.h>
 
-#include "cluster/core/participant.hpp"
+#include "cluster/core/coordinator.hpp"
 #include "tests/sim/cluster.hpp"
 #include "tests/unit/cluster/samples.hpp"
 
@@ -24,7 +24,6 @@ namespace muster::testing {
 
 using namespace std::chrono_literals;
 using cluster::Participant;
-using cluster::Steps;
 
 /// A master, as the nodes that observe it hear it.
 class Feed {
@@ -36,6 +35,8 @@ class Feed {
   virtual MesosLeader leader() const = 0;
   /// A frozen master keeps its connections open, but sends nothing.
   virtual bool is_frozen() const { return false; }
+  /// Returns true if the master responds, but does not show its tasks.
+  virtual bool hides_tasks() const { return false; }
 };
 
 /// The tasks there are. Every node that can reach it is told all of them at once, whenever one
@@ -44,6 +45,7 @@ struct World final : Feed {
   std::map<TaskKey, Task> tasks;
   std::set<unsigned> agents{0, 1, 2, 3};
   bool recovering = false;
+  bool is_hiding = false;  // see hides_tasks()
   std::uint64_t changes = 0;
   std::map<TaskKey, AgentId> ended;
   std::map<std::size_t, std::uint64_t> heard;  // of `changes`, by each node
@@ -53,6 +55,7 @@ struct World final : Feed {
     return {snapshot()};
   }
   MesosLeader leader() const override { return {"world", "master:5050"}; }
+  bool hides_tasks() const override { return is_hiding; }
   void add(const std::string& id, const std::string& vip, unsigned agent) {
     Task task = testing::make_task(id, "a" + std::to_string(agent));
     task.ports[0].vips = {{VipName{vip}, testing::port(80), Protocol::tcp}};
@@ -116,7 +119,9 @@ inline Member member_of(const gossip::MemberTable::Entry& entry) {
 struct Seat {
   explicit Seat(const cluster::ClusterOptions& options) : cluster{options} {}
   cluster::Cluster cluster;
-  std::optional<Participant> participant;       // set after the state is restored
+  std::optional<Participant> participant;  // set after the state is restored
+  std::unique_ptr<cluster::CoordinatorIo> io;
+  std::optional<cluster::Coordinator> coordinator;
   std::deque<std::function<void()>> callbacks;  // of gossip::Node, in their order
   std::optional<Observation> told;              // what its agent said last
   TimePoint next_poll{};
@@ -170,18 +175,18 @@ class Whole {
   std::size_t records_a_turn = std::numeric_limits<std::size_t>::max();
 
  private:
+  class Io;
+
   cluster::Cluster::WallTime wall(std::size_t i);
   void queue_callbacks(std::size_t i, gossip::Effects& fx);
   void queue_records(std::size_t i, Seat& seat, std::vector<gossip::RecordWrite> records);
   std::vector<Member> members(std::size_t i) const;
-  bool reaches_master(std::size_t i, const Seat& seat) const;
   void turn(std::size_t i, Seat& seat);
   void elect(std::size_t i, Seat& seat);
   void hear_master(std::size_t i, Seat& seat);
   void hear_agent(std::size_t i, Seat& seat);
   void work(std::size_t i, Seat& seat);
   void deliver(std::size_t i, Seat& seat, const ClusterDelta& delta);
-  void perform(std::size_t i, Seat& seat, const Steps& steps);
 };
 
 inline void fill(World& master, int tasks) {

@@ -1,0 +1,59 @@
+#include "cluster/core/coordinator.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace muster::cluster {
+
+bool Coordinator::affects_roles(std::span<const Member> changed) {
+  return std::ranges::any_of(changed, [](const Member& member) {
+    const auto role = member.tag(kRoleKey);
+    return member.status != MemberStatus::alive || (role && role != to_string(Role::follower));
+  });
+}
+
+void Coordinator::elect(std::span<const Member> members, TimePoint now) {
+  perform(participant_.decide(members, reaches_master(), now));
+}
+
+void Coordinator::on_superseded(std::span<const Member> members, TimePoint now) {
+  perform(participant_.superseded(members, reaches_master(), now));
+}
+
+void Coordinator::on_leader_response(const MesosLeader& leader) {
+  perform(participant_.leader_queried(leader));
+}
+
+bool Coordinator::admit(const Observation& observation, const MesosLeader& leader, TimePoint now) {
+  Steps steps;
+  const bool is_admitted =
+      participant_.admit(observation, leader, now, steps, io_.master_session().hides_tasks);
+  perform(std::move(steps));
+  return is_admitted;
+}
+
+bool Coordinator::reaches_master() const {
+  const CoordinatorIo::MasterSession session = io_.master_session();
+  return session.is_live && !session.hides_tasks;
+}
+
+/// Peers judge records by the sender's tags. The old replica must therefore be gone before the tags
+/// change, and the tags must change before the new replica is published.
+void Coordinator::perform(Steps steps) {
+  if (steps.stop_publishing) io_.stop_publishing();
+  if (steps.leaves_cluster) io_.discard_foreign_shards();
+  if (steps.discard_replica) io_.discard_published_shards();
+  if (steps.metadata) io_.set_election_tags(std::move(*steps.metadata));
+  if (steps.begin_publishing) io_.begin_publishing();
+  if (steps.read_replica) {
+    std::function<void()> on_start;
+    if (steps.discard_replica) on_start = [this] { participant_.begin_new_replica(); };
+    io_.read_replica(std::move(on_start));
+  }
+  if (steps.observe) io_.set_observing(*steps.observe);
+  if (steps.observe_anew) io_.request_snapshot();
+  if (steps.query_leader) io_.query_leader();
+  if (steps.former != nullptr) io_.dispose(std::move(steps.former));
+}
+
+}  // namespace muster::cluster
