@@ -15,7 +15,7 @@ constexpr std::size_t kMaxShardEntries = 64;
 /// With all headers, this fits IPv6's minimum MTU of 1,280 bytes, which kMaxPayload exceeds.
 constexpr std::size_t kMaxRepairPayload = 1'170;
 /// With all headers, an item of this size fits the 576 bytes that every IPv4 host must accept.
-constexpr std::size_t kSmallItemBytes = 490;
+constexpr std::size_t kSmallItemBytes = 486;
 
 }  // namespace
 
@@ -186,7 +186,8 @@ void AntiEntropy::send_members(const Endpoint& peer, const std::vector<NodeUid>&
     const auto* entry = context_.members.find(uid);
     if (entry == nullptr) continue;
     items.push_back(encode_item(MemberRecord{entry->head(), entry->profile}));
-    if (bytes + items.back().size() + 4 > kMaxRepairPayload || batch.size() >= kMaxItems) flush();
+    const bool fits = bytes + items.back().size() + kItemsOverhead <= kMaxRepairPayload;
+    if (!fits || batch.size() >= kMaxItems) flush();
     batch.emplace_back(items.back());
     bytes += items.back().size();
   }
@@ -202,7 +203,7 @@ void AntiEntropy::send_shard(const Endpoint& peer, const std::string& id,
   const auto delta = context_.shards.since(id, peer_content);
   const auto item =
       delta && delta->ops.size() <= kMaxDeltaOps ? encode_item(*delta) : std::vector<std::byte>{};
-  if (!item.empty() && item.size() + 4 <= kMaxPayload) {
+  if (!item.empty() && item.size() + kItemsOverhead <= kMaxPayload) {
     const std::span<const std::byte> bytes{item};
     context_.out.messages.push_back({peer, join_items({&bytes, 1})});
     if (item.size() <= kSmallItemBytes) return;

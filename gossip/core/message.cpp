@@ -169,6 +169,7 @@ void write(ByteWriter& out, const ProbeRequest& m) {
 void write(ByteWriter& out, const Items& m) {
   out.varint(m.items.size());
   for (const Item& item : m.items) out.raw(encode_item(item));
+  if (m.replica_hash) out.u32(*m.replica_hash);
 }
 void write(ByteWriter& out, const Digest& m) {
   for (const auto hash : m.members) out.u32(hash);
@@ -221,6 +222,7 @@ Items read_items(ByteReader& in) {
   for (std::uint64_t i = 0; i < count && in.ok(); ++i) {
     if (auto item = read_item(in)) items.items.push_back(std::move(*item));
   }
+  if (in.remaining() >= sizeof(std::uint32_t)) items.replica_hash = in.u32();
   return items;
 }
 
@@ -359,6 +361,13 @@ std::vector<std::byte> join_items(std::span<const std::span<const std::byte>> it
   out.varint(items.size());
   for (const auto item : items) out.raw(item);
   return std::move(out).release();
+}
+
+void append_replica_hash(std::vector<std::byte>& message, std::uint32_t hash) {
+  if (static_cast<Kind>(message.front()) != Kind::items) return;
+  ByteWriter out;
+  out.u32(hash);
+  message.insert(message.end(), out.bytes().begin(), out.bytes().end());
 }
 
 std::vector<std::byte> encode(const Message& message) {

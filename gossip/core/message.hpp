@@ -80,6 +80,9 @@ struct ShardAnnounce {
 };
 
 using Item = std::variant<MemberRecord, MemberHead, Alert, ShardDelta, ShardAnnounce>;
+inline bool is_shard_item(const Item& item) noexcept {
+  return std::holds_alternative<ShardDelta>(item) || std::holds_alternative<ShardAnnounce>(item);
+}
 
 struct Heartbeat {
   std::uint32_t root = 0;  // of all the sender holds
@@ -104,7 +107,10 @@ struct ProbeRequest {
 };
 struct Items {
   std::vector<Item> items;
+  std::optional<std::uint32_t> replica_hash = {};  // of the sender; releases before 0.8.0 omit it
 };
+/// The most that an Items message adds to its items: the kind, the count and the replica hash.
+inline constexpr std::size_t kItemsOverhead = 8;
 inline constexpr std::size_t kBuckets = 32;
 struct Digest {
   std::array<std::uint32_t, kBuckets> members{};
@@ -162,6 +168,8 @@ Result<Message, DecodeError> decode(std::span<const std::byte>);
 std::vector<std::byte> encode_item(const Item&);
 /// An Items message of items encoded before.
 std::vector<std::byte> join_items(std::span<const std::span<const std::byte>> items);
+/// Sets Items::replica_hash in an encoded message that has none. Other kinds stay unchanged.
+void append_replica_hash(std::vector<std::byte>& message, std::uint32_t hash);
 
 void write_endpoint(ByteWriter&, const Endpoint&);
 std::optional<Endpoint> read_endpoint(ByteReader&);

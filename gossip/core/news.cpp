@@ -21,9 +21,14 @@ std::size_t copies_at(unsigned loss_percent) noexcept {
 
 void News::add(const Item& item, const NodeUid& from, bool to_all) {
   auto bytes = encode_item(item);
-  if (bytes.size() + 4 > kMaxPayload) return;  // whoever makes items announces what is larger
+  if (bytes.size() + kItemsOverhead > kMaxPayload) return;  // the caller announces larger items
   if (waiting_.size() >= kMaxNews) waiting_.pop_front();
-  waiting_.push_back({std::move(bytes), from, to_all});
+  waiting_.push_back({std::move(bytes), from, to_all, is_shard_item(item)});
+}
+
+void News::drop_shard_items() {
+  std::erase_if(waiting_, [](const Waiting& waiting) { return waiting.is_shard; });
+  sent_.clear();
 }
 
 std::optional<TimePoint> News::next_deadline(Duration gap) const {
@@ -58,7 +63,8 @@ void News::flush(const MemberTable& table, const Monitor& monitor, Duration gap,
     };
     for (const Waiting& waiting : waiting_) {
       if (waiting.from == target->uid) continue;
-      if (size + waiting.item.size() + 4 > kMaxPayload || batch.size() >= kMaxItems) ship();
+      const bool fits = size + waiting.item.size() + kItemsOverhead <= kMaxPayload;
+      if (!fits || batch.size() >= kMaxItems) ship();
       batch.emplace_back(waiting.item);
       size += waiting.item.size();
     }
@@ -71,9 +77,9 @@ void News::flush(const MemberTable& table, const Monitor& monitor, Duration gap,
 
 std::vector<std::span<const std::byte>> News::recent(TimePoint now) const {
   std::vector<std::span<const std::byte>> items;
-  std::size_t bytes = 0;
+  std::size_t bytes = kItemsOverhead;
   for (const auto& [when, item] : sent_) {
-    bytes += item.size() + 4;
+    bytes += item.size();
     if (now - when > kRecent || bytes > kMaxPayload) break;
     items.emplace_back(item);
   }

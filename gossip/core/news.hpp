@@ -29,6 +29,8 @@ class News {
   explicit News(Rng rng) : rng_{rng} {}
 
   void add(const Item& item, const NodeUid& from, bool to_all = false);
+  /// Call it when the replica is discarded. Its updates would count as those of the next replica.
+  void drop_shard_items();
   /// Sends what waits, if `gap` has passed since the last time.
   void flush(const MemberTable&, const Monitor&, Duration gap, TimePoint now, Outbox&);
   std::optional<TimePoint> next_deadline(Duration gap) const;
@@ -41,6 +43,7 @@ class News {
     std::vector<std::byte> item;
     NodeUid from;  // not sent back to
     bool to_all;
+    bool is_shard;
   };
   Rng rng_;
   std::deque<Waiting> waiting_;

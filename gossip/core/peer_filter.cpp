@@ -52,7 +52,16 @@ std::map<std::string, std::string> tags_of(const Profile& profile) {
 
 bool apply_rule(const AccessRule& rule, const Profile& own, const Profile& peer) {
   const auto [peer_provenance, peer_replica] = extra_tags(peer);
-  return rule(extra_tags(own).back(), peer_replica, peer_provenance);
+  return rule(replica_tag(own), peer_replica, peer_provenance);
+}
+
+std::string_view replica_tag(const Profile& profile) {
+  static_assert(kExtraTags.back() == kReplicaKey);
+  return extra_tags(profile).back();
+}
+
+std::uint32_t replica_hash(const Profile& profile) {
+  return static_cast<std::uint32_t>(hash_text(replica_tag(profile)));
 }
 
 }  // namespace muster::gossip

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <string>
@@ -24,5 +25,9 @@ using AccessRule = std::function<bool(std::string_view own, std::string_view pee
                                       std::string_view peer_provenance)>;
 
 bool apply_rule(const AccessRule& rule, const Profile& own, const Profile& peer);
+
+/// These two return the tag "replica", and its hash. The hash is part of the protocol.
+std::string_view replica_tag(const Profile& profile);
+std::uint32_t replica_hash(const Profile& profile);
 
 }  // namespace muster::gossip

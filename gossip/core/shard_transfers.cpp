@@ -44,7 +44,8 @@ void ShardTransfers::start_download(TimePoint now, Effects& fx) {
     it = wanted_.erase(it);
   }
   full_sync_peer_.reset();
-  client_.emplace(Client{next_stream_, peer, {}, SyncClient::request(shards_, only), now});
+  auto requests = SyncClient::request(shards_, only, access_ ? replica_tag(own_) : "");
+  client_.emplace(Client{next_stream_, peer, {}, std::move(requests), now});
   next_stream_ += 2;
   fx.streams.emplace_back(StreamOpen{client_->stream, peer});
   ++stats_.syncs;
@@ -118,6 +119,13 @@ void ShardTransfers::receive_request(StreamId stream, std::span<const std::byte>
 void ShardTransfers::send_chunk(StreamId stream, Server& server, TimePoint now, Effects& fx) {
   server.last_active = now;
   if (server.session.done()) return;  // the client closes the stream
+  // This node's replica can change between the client's request and any chunk.
+  const std::string_view client_replica = server.session.client_replica();
+  if (access_ && !client_replica.empty() && !access_(client_replica, replica_tag(own_), {})) {
+    servers_.erase(stream);
+    fx.streams.emplace_back(StreamClose{stream});
+    return;
+  }
   auto chunk = server.session.next_chunk(shards_);
   stats_.sync_bytes += chunk.size();
   fx.streams.emplace_back(StreamSend{stream, std::move(chunk)});

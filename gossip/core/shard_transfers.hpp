@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "gossip/core/effects.hpp"
+#include "gossip/core/peer_filter.hpp"
 #include "gossip/core/shard_store.hpp"
 #include "gossip/core/sync.hpp"
 
@@ -30,7 +31,10 @@ class ShardTransfers {
     std::optional<Endpoint> unsigned_from;  // the peer, if it sent a shard without a valid proof
   };
 
-  ShardTransfers(ShardStore& shards, GossipStats& stats) : shards_{shards}, stats_{stats} {}
+  /// `own` is this node's current profile. All arguments must outlive this object.
+  ShardTransfers(ShardStore& shards, GossipStats& stats, const Profile& own,
+                 const AccessRule& access)
+      : shards_{shards}, stats_{stats}, own_{own}, access_{access} {}
 
   void request(const Endpoint& peer, const std::string& shard);
   void request_all(const Endpoint& peer) { full_sync_peer_ = peer; }
@@ -72,6 +76,8 @@ class ShardTransfers {
 
   ShardStore& shards_;
   GossipStats& stats_;
+  const Profile& own_;
+  const AccessRule& access_;
   std::optional<Endpoint> full_sync_peer_;  // set if all shards are to be downloaded
   std::map<std::string, Endpoint> wanted_;  // the shards to download, each with its peer
   TimePoint next_download_{};

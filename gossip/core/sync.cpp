@@ -8,6 +8,9 @@ namespace {
 
 enum class SyncKind : std::uint8_t { request = 1, deltas, snapshots, end };
 constexpr std::size_t kOverhead = 64;  // of a shard's or record's framing, generously
+/// Earlier releases reject trailing fields in a request, but ignore unknown shards. A request
+/// therefore names the client's replica as a shard with this prefix, which no real shard has.
+constexpr std::string_view kReplicaPrefix = "\xFF replica ";
 
 std::size_t overhead_of(const ShardHead& head) {
   return kOverhead + (head.proof == nullptr ? 0 : kProofBytes);
@@ -167,6 +170,12 @@ bool SyncServer::on_request(const SyncRequest& request) {
   return true;
 }
 
+std::string_view SyncServer::client_replica() const {
+  const auto entry = have_.lower_bound(std::string{kReplicaPrefix});
+  if (entry == have_.end() || !entry->first.starts_with(kReplicaPrefix)) return {};
+  return std::string_view{entry->first}.substr(kReplicaPrefix.size());
+}
+
 bool SyncServer::add_part(const ShardStore::Shard& shard, const std::string& id,
                           SyncSnapshots& snapshots, std::size_t& bytes) {
   // A shard that changed meanwhile starts again: its parts must be of one version.
@@ -232,7 +241,8 @@ std::vector<std::byte> SyncServer::next_chunk(const ShardStore& store) {
 }
 
 std::vector<std::vector<std::byte>> SyncClient::request(const ShardStore& store,
-                                                        const std::set<std::string>& only) {
+                                                        const std::set<std::string>& only,
+                                                        std::string_view replica) {
   std::vector<std::vector<std::byte>> chunks;
   SyncRequest request;
   request.all = only.empty();
@@ -254,6 +264,8 @@ std::vector<std::vector<std::byte>> SyncClient::request(const ShardStore& store,
       add(id, shard == nullptr ? ShardHead{} : shard->head);
     }
   }
+  const bool has_room = (only.empty() ? store.shards().size() : only.size()) < kMaxSyncShards;
+  if (!replica.empty() && has_room) add(std::string{kReplicaPrefix}.append(replica), {});
   request.last = true;
   chunks.push_back(encode_sync(request));
   return chunks;

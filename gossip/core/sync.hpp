@@ -63,6 +63,8 @@ class SyncServer {
   /// The next chunk; the one with SyncEnd is the last. Only when ready().
   std::vector<std::byte> next_chunk(const ShardStore&);
   bool done() const noexcept { return done_; }
+  /// Returns the client's tag "replica". It is empty for a release before 0.8.0.
+  std::string_view client_replica() const;
 
  private:
   bool add_part(const ShardStore::Shard&, const std::string& id, SyncSnapshots&,
@@ -81,9 +83,10 @@ class SyncServer {
 /// The asking side.
 class SyncClient {
  public:
-  /// `only` empty: all shards.
+  /// `only` empty: all shards. `replica` is this node's tag of that name.
   static std::vector<std::vector<std::byte>> request(const ShardStore&,
-                                                     const std::set<std::string>& only);
+                                                     const std::set<std::string>& only,
+                                                     std::string_view replica = {});
   enum class Step : std::uint8_t { more, end, bad };
   Step on_chunk(std::span<const std::byte>, ShardStore&, std::vector<ShardDelta>& restamp,
                 std::vector<ShardAnnounce>& taken);

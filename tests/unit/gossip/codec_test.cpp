@@ -71,6 +71,20 @@ TEST_CASE("fields of a later release are carried on, and its items stepped over"
   CHECK(std::get<Items>(*decoded).items.size() == 1);
 }
 
+TEST_CASE("the replica hash follows the items, and other messages have none") {
+  const Items items{{Item{record().head}}};
+  std::vector<std::byte> bytes = encode(items);
+  CHECK_FALSE(std::get<Items>(*decode(bytes)).replica_hash);
+  append_replica_hash(bytes, 0xCAFE'F00D);
+  CHECK(std::get<Items>(*decode(bytes)).replica_hash == 0xCAFE'F00D);
+  CHECK(bytes == encode(Items{items.items, 0xCAFE'F00D}));
+  CHECK(bytes.size() <= encode_item(items.items.front()).size() + kItemsOverhead);
+
+  bytes = encode(Heartbeat{});
+  append_replica_hash(bytes, 1);
+  CHECK(bytes == encode(Heartbeat{}));
+}
+
 TEST_CASE("of two words about a member the later one counts, and an answering host outweighs") {
   const NodeUid uid{1, 1};
   const auto head = [&](std::uint32_t epoch, std::uint32_t seq, MemberStatus status) {
