@@ -13,11 +13,11 @@ bool Coordinator::affects_roles(std::span<const Member> changed) {
 }
 
 void Coordinator::elect(std::span<const Member> members, TimePoint now) {
-  perform(participant_.decide(members, reaches_master(), now));
+  perform(participant_.decide(members, reaches_master(), io_.silent_peers(), now));
 }
 
 void Coordinator::on_superseded(std::span<const Member> members, TimePoint now) {
-  perform(participant_.superseded(members, reaches_master(), now));
+  perform(participant_.superseded(members, reaches_master(), io_.silent_peers(), now));
 }
 
 void Coordinator::on_leader_response(const MesosLeader& leader) {

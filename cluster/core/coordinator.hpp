@@ -28,6 +28,9 @@ class CoordinatorIo {
   CoordinatorIo& operator=(const CoordinatorIo&) = delete;
   virtual ~CoordinatorIo() = default;
 
+  /// See Standing::Self::silent_peers.
+  virtual unsigned silent_peers() const = 0;
+
   // The gossip node must carry out these calls in their order.
   virtual void stop_publishing() = 0;
   /// Forgets all shards that other nodes have written, without informing them.

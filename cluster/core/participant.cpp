@@ -42,7 +42,8 @@ std::vector<Member> Participant::without_foreign(std::span<const Member> members
   return own;
 }
 
-Steps Participant::decide(std::span<const Member> members, bool reach, TimePoint now) {
+Steps Participant::decide(std::span<const Member> members, bool reach, unsigned silent_peers,
+                          TimePoint now) {
   Steps steps;
   reach_ = reach;
   const LeaderChoice::Change change = choice_.update(members, cluster_.leading() && reach, now);
@@ -55,9 +56,8 @@ Steps Participant::decide(std::span<const Member> members, bool reach, TimePoint
   }
   std::vector<Member> peers = without_foreign(members);
   const ReplicaState before = standing_.state();
-  if (standing_.update(peers, {cluster_.leading(), reach, cluster_.is_verified()}, now)) {
-    yield(now, steps);
-  }
+  const Standing::Self self{cluster_.leading(), reach, cluster_.is_verified(), silent_peers};
+  if (standing_.update(peers, self, now)) yield(now, steps);
   if (choice_.state() != LeaderState::waiting) take_role(elect(std::move(peers), now), now, steps);
   // An outdated publisher needs a snapshot to start its provisional replica.
   const bool became_outdated =
@@ -111,10 +111,11 @@ Steps Participant::leader_queried(const MesosLeader& leader) {
   return steps;
 }
 
-Steps Participant::superseded(std::span<const Member> members, bool reach, TimePoint now) {
+Steps Participant::superseded(std::span<const Member> members, bool reach, unsigned silent_peers,
+                              TimePoint now) {
   if (role_ != Role::publisher) return {};
   election_.superseded();
-  return decide(members, reach, now);
+  return decide(members, reach, silent_peers, now);
 }
 
 void Participant::take_role(Role role, TimePoint now, Steps& steps) {

@@ -48,9 +48,10 @@ class Participant {
               LeaderOptions leader = {});
 
   /// To be called whenever members change or the stream comes or goes, and twice a second.
-  Steps decide(std::span<const Member> members, bool reach, TimePoint now);
+  Steps decide(std::span<const Member> members, bool reach, unsigned silent_peers, TimePoint now);
   /// Another node publishes under a higher term.
-  Steps superseded(std::span<const Member> members, bool reach, TimePoint now);
+  Steps superseded(std::span<const Member> members, bool reach, unsigned silent_peers,
+                   TimePoint now);
 
   /// Takes the result of Steps::query_leader, which is unknown if the query failed. Call decide()
   /// afterwards.

@@ -17,12 +17,14 @@ constexpr Duration kMinorityDetection{10'000};
 struct Standing::Census {
   std::size_t alive = 1;  // these two include this node
   std::size_t known = 1;
+  std::size_t silent;  // see Self::silent_peers
   bool has_established_peer = false;
   // Live publishers that have a master.
   const Member* established = nullptr;
   const Member* provisional = nullptr;
 
-  Census(std::span<const Member> members, const NodeId& self) {
+  Census(std::span<const Member> members, const NodeId& self, unsigned silent_peers)
+      : silent{silent_peers} {
     for (const Member& member : members) {
       if (member.id == self || member.status == MemberStatus::left) continue;
       ++known;
@@ -35,11 +37,12 @@ struct Standing::Census {
       if (state == ReplicaState::provisional) provisional = &member;
     }
   }
-  bool is_minority() const noexcept { return alive * 2 <= known; }
+  /// A small minority lacks the votes to declare the others dead. One silent peer is a bad link.
+  bool is_minority() const noexcept { return silent > 1 || alive * 2 <= known + silent * 2; }
 };
 
 bool Standing::update(std::span<const Member> members, const Self& self, TimePoint now) {
-  const Census census{members, self_};
+  const Census census{members, self_, self.silent_peers};
   const bool feeds = self.publishes && self.has_master;
   alone_ = census.alive == 1;
   if (self.publishes) publisher_ = {};

@@ -24,9 +24,10 @@ class Standing {
   static constexpr Duration kProbation{1'500};
 
   struct Self {
-    bool publishes = false;    // has a term
-    bool has_master = false;   // is connected to a master
-    bool is_verified = false;  // a master has confirmed or refuted every task of the saved state
+    bool publishes = false;     // has a term
+    bool has_master = false;    // is connected to a master
+    bool is_verified = false;   // a master has confirmed or refuted every task of the saved state
+    unsigned silent_peers = 0;  // monitored peers that have long been silent, but count as alive
   };
 
   explicit Standing(NodeId self) : self_{std::move(self)} {}

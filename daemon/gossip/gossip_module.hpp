@@ -130,6 +130,7 @@ class GossipModule final : public Module, private cluster::CoordinatorIo {
   void record_member_changes(const std::vector<Member>& changed);
 
   // cluster::CoordinatorIo
+  unsigned silent_peers() const override { return node_->silent_peers(); }
   void stop_publishing() override;
   void discard_foreign_shards() override;
   void discard_published_shards() override;

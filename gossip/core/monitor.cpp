@@ -324,6 +324,13 @@ bool Monitor::holding_back(TimePoint now) const {
   return now < quiet_until_ || (majority_silent_ && now - majority_silent_since_ < timing_.quiet);
 }
 
+unsigned Monitor::silent_peers(TimePoint now) const {
+  const auto is_overdue = [&](const auto& peer) {
+    return now - peer.second >= timing_.old_silence / 2;
+  };
+  return static_cast<unsigned>(std::ranges::count_if(silent_since_, is_overdue));
+}
+
 bool Monitor::isolated(TimePoint now) const {
   const bool silence = silent_since_.size() == subjects_.size() &&
                        std::all_of(silent_since_.begin(), silent_since_.end(),

@@ -64,6 +64,8 @@ class Monitor {
   const std::map<NodeUid, TimePoint>& silent_since() const noexcept { return silent_since_; }
   /// Nobody of several others can be heard: most likely it is this node that is cut off.
   bool isolated(TimePoint now) const;
+  /// Counts the subjects that have been silent for longer than a majority needs for a verdict.
+  unsigned silent_peers(TimePoint now) const;
   /// How many of a hundred heartbeats due to this node were lost, in the last seconds.
   unsigned loss_percent() const noexcept {
     return beats_due_ < kBeatsToJudge ? 0 : 100 - static_cast<unsigned>(beats_ * 100 / beats_due_);

@@ -126,6 +126,8 @@ class Node {
   std::vector<Endpoint> resolved_seeds() const;
   /// As of the last second.
   NodeStats stats() const;
+  /// Returns Monitor::silent_peers() as of the last heartbeat.
+  unsigned silent_peers() const;
 
   /// Writes records of shards that this node publishes; what it does not is counted and dropped.
   /// Any number: gossip's thread takes them in slices of milliseconds, in the order of the calls

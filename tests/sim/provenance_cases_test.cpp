@@ -18,6 +18,12 @@ namespace {
 /// Whole derives its packet loss from the seed, and has none with this one.
 constexpr std::uint64_t kLosslessSeed = 3;
 
+std::string replica_state(const Whole& whole, std::size_t node) {
+  const std::string& tag =
+      whole.seats.at(node)->participant->metadata().at(std::string{kReplicaKey});
+  return tag.substr(0, tag.find(' '));
+}
+
 }  // namespace
 
 TEST_SUITE_BEGIN("cluster and gossip");
@@ -37,6 +43,44 @@ TEST_CASE("the standby replaces a publisher from which the master hides the task
   REQUIRE(whole.publishers().size() == 1);
   CHECK(whole.publishers().at(0) != first);
   CHECK(whole.equal(master));
+}
+
+TEST_CASE("a minority that cannot declare the others dead is outdated, unless it has a master") {
+  World master;
+  fill(master, 4);
+  Whole whole{21, kLosslessSeed};
+  whole.net.check_false_deaths = false;
+  whole.reach_of = [&master](std::size_t) { return &master; };
+  whole.run_for(5s);
+  const std::size_t first = whole.publishers().at(0);
+  const std::set<std::size_t> minority{first, first == 0 ? 1U : 0U};
+  std::string expected = "established";
+  SUBCASE("it keeps the master") {}
+  SUBCASE("it loses the master") {
+    whole.reach_of = [&](std::size_t i) { return minority.contains(i) ? nullptr : &master; };
+    expected = "outdated";
+  }
+  whole.net.cut([&](auto a, auto b) { return minority.contains(a) != minority.contains(b); });
+  whole.run_for(4500ms);
+  REQUIRE(whole.net.node(first).core->members().alive() > 21 / 2);
+  CHECK(replica_state(whole, first) == expected);
+}
+
+TEST_CASE("one bad link makes no minority during an outage of Mesos") {
+  for (const std::size_t nodes : {3U, 4U, 12U}) {
+    CAPTURE(nodes);
+    World master;
+    fill(master, 4);
+    Whole whole{nodes, kLosslessSeed};
+    whole.reach_of = [&master](std::size_t) { return &master; };
+    whole.run_for(5s);
+    whole.reach_of = [](std::size_t) { return nullptr; };
+    whole.net.cut([](auto a, auto b) { return a + b == 1; });
+    whole.after_turn = [&whole] {
+      for (const auto& [i, seat] : whole.seats) REQUIRE(replica_state(whole, i) == "established");
+    };
+    whole.run_for(10s);
+  }
 }
 
 TEST_SUITE_END();

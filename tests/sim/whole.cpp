@@ -38,6 +38,7 @@ class Whole::Io final : public cluster::CoordinatorIo {
  public:
   Io(Whole& whole, std::size_t node, Seat& seat) : whole_{whole}, node_{node}, seat_{seat} {}
 
+  unsigned silent_peers() const override { return core().monitor().silent_peers(whole_.net.now()); }
   void stop_publishing() override { whole_.net.stop_publishing(node_); }
   void discard_foreign_shards() override { core().discard({""}, whole_.net.node(node_).uid); }
   void discard_published_shards() override {
