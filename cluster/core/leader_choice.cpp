@@ -32,6 +32,7 @@ LeaderChoice::Change LeaderChoice::update(std::span<const Member> members, bool 
   const bool confirmed = leader_.is_known() ? feeds || own_leader().id == leader_.id : !feeds;
   state_ = confirmed ? LeaderState::confirmed : LeaderState::unconfirmed;
   Change change = Change::none;
+  awaits_introduction_ = false;
   if (!feeds) change = follows ? verify_publisher(live) : choose_publisher(live, now);
   has_publisher_ = feeds || live.publishers.contains(leader_.id);
   if (has_publisher_) published_at_ = now;
@@ -138,7 +139,11 @@ LeaderChoice::Change LeaderChoice::choose_publisher(const Survey& live, TimePoin
     const bool is_successor = peer->history == History::agreed && peer->agreed_leader == leader_.id;
     const bool is_plausible = live.seeds.empty() && !is_contradicted(*peer);
     if (is_successor && !is_contradicted(*peer)) return follow(*peer);
-    if (is_new && (is_plausible || live.seeds.contains(id))) return follow(*peer);
+    if (!is_new || !(is_plausible || live.seeds.contains(id))) continue;
+    // A stranger may belong to another cluster, whose publisher this node has not met yet.
+    const bool is_stranger = expects_seeds_ && is_plausible && id != own_leader().id;
+    if (!is_stranger || now - peer->named_at >= kIntroduction) return follow(*peer);
+    awaits_introduction_ = true;
   }
   return Change::none;
 }
@@ -154,7 +159,8 @@ bool LeaderChoice::trusts(const Peer& publisher, const Survey& live, TimePoint n
   }
   if (live.has_observer) return outage >= kConflictDelay;  // it may still become the publisher
   // A former cluster can contact a starting node before its seeds respond.
-  return has_seed || !expects_seeds_ || outage >= LeaderCheck::kPatience;
+  if (has_seed || !expects_seeds_) return true;
+  return outage >= LeaderCheck::kPatience && now - publisher.named_at >= kIntroduction;
 }
 
 /// Returns true if this node's masters have named another leader since the peer named its own.

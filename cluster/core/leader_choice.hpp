@@ -29,6 +29,9 @@ class LeaderChoice {
   static constexpr Duration kConflictDelay{10'000};
   /// The time that a node's own observers get to restart, before a conflicting one replaces them.
   static constexpr Duration kObserverAbsence{120'000};
+  /// The time to learn the other members from a new one. Elections run twice a second, so the
+  /// actual wait is below a second.
+  static constexpr Duration kIntroduction{500};
 
   enum class Change : std::uint8_t {
     none,      // includes a failover, which keeps the replica
@@ -58,6 +61,11 @@ class LeaderChoice {
   /// this node's if it has a publisher, and otherwise those of all publishers.
   std::set<std::string> expected_leaders() const;
   LeaderState state() const noexcept { return state_; }
+  /// Returns true if the node may be about to follow a member. It must not hold an election then,
+  /// because it would publish without that member's replica.
+  bool is_pending() const noexcept {
+    return awaits_introduction_ || state_ == LeaderState::waiting;
+  }
   /// Returns true if the member takes no part in this node's elections.
   bool is_foreign(const Member& member) const;
   /// The members that are known to belong to another cluster.
@@ -92,9 +100,10 @@ class LeaderChoice {
   LeaderCheck check_;
   MesosLeader leader_;
   LeaderState state_ = LeaderState::confirmed;
-  bool expects_seeds_;          // `gossip.join` is not empty, although seeds_ may still be
-  bool has_publisher_ = false;  // of leader_; it may be this node
-  TimePoint published_at_;      // when leader_ last had a publisher, or the start
+  bool expects_seeds_;                // `gossip.join` is not empty, although seeds_ may still be
+  bool awaits_introduction_ = false;  // see kIntroduction
+  bool has_publisher_ = false;        // of leader_; it may be this node
+  TimePoint published_at_;            // when leader_ last had a publisher, or the start
   std::optional<TimePoint> disputed_since_;  // the masters contradict leader_
   std::map<NodeId, Peer> peers_;
   std::map<std::string, MesosLeader> conflicts_;

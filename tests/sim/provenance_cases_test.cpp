@@ -83,4 +83,35 @@ TEST_CASE("one bad link makes no minority during an outage of Mesos") {
   }
 }
 
+TEST_CASE("a node that meets only strangers during a failover publishes with their replica") {
+  World master;
+  fill(master, 8);
+  // The only observer has one seed, which is no observer and so does not vouch for a leader.
+  const Whole::Host follower{.observes = false};
+  Whole whole{3, kLosslessSeed, nullptr, {{0, {.join = {1}}}, {1, follower}, {2, follower}}};
+  whole.net.check_false_deaths = false;
+  whole.reach_of = [&master](std::size_t) { return &master; };
+  whole.run_for(5s);
+  REQUIRE(whole.equal(master));
+
+  struct Recovering final : Feed {
+    std::vector<Observation> hear(std::size_t /*node*/, bool anew, TimePoint /*now*/) override {
+      Observation empty;
+      empty.snapshot = empty.recovering = true;
+      return anew ? std::vector{empty} : std::vector<Observation>{};
+    }
+    MesosLeader leader() const override { return {"successor", "master:5050"}; }
+  } successor;
+  whole.reach_of = [&successor](std::size_t) { return &successor; };
+  // The node meets its peers just before the time at which it may hold an election.
+  whole.net.cut([](auto a, auto b) { return a == 0 || b == 0; });
+  whole.restart(0);
+  whole.run_for(1300ms);
+  whole.net.heal();
+  whole.net.set_seeds(0, {whole.net.node(1).at, whole.net.node(2).at});  // contacts them at once
+  whole.run_for(5s);
+  CHECK(whole.publishers() == std::vector<std::size_t>{0});
+  CHECK(whole.equal(master));
+}
+
 TEST_SUITE_END();

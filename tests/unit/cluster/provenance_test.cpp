@@ -231,6 +231,33 @@ TEST_CASE("a starting node that has met another cluster's follower first returns
   CHECK(node.choice.leader() == kProduction);
 }
 
+TEST_CASE("a starting node does not copy a stranger before it has met the stranger's publisher") {
+  Follower node{{.has_masters = true, .seeds = {{ip("10.0.0.2"), port(61420)}}}, kProduction};
+  node.run(200ms);
+  node.members = {follower("10.9.0.2", kStaging)};
+  node.run(300ms);
+  CHECK_FALSE(node.choice.leader().is_known());
+  SUBCASE("the stranger has a publisher") {
+    node.members.push_back(publisher("10.9.0.1", kStaging));
+    node.run(10s);
+    CHECK(node.choice.leader() == kProduction);
+  }
+  SUBCASE("the stranger's cluster is in a failover") {
+    node.run(300ms);
+    CHECK(node.choice.leader() == kStaging);
+  }
+}
+
+TEST_CASE("a node whose seeds are all dead finds a publisher, but gives the seeds time") {
+  Follower node{{.seeds = {{ip("10.0.0.2"), port(61420)}}}};
+  node.run(5s);
+  node.members = {publisher("10.0.0.1", kProduction)};
+  node.run(300ms);
+  CHECK_FALSE(node.choice.leader().is_known());
+  node.run(300ms);
+  CHECK(node.choice.leader() == kProduction);
+}
+
 TEST_CASE("a node expects its publisher's leader, or any publisher's if it has none") {
   Follower node{{.has_masters = true}, kProduction};
   node.members = {publisher("10.0.0.1", kProduction), publisher("10.9.0.1", kStaging)};
