@@ -154,7 +154,9 @@ bool LeaderChoice::trusts(const Peer& publisher, const Survey& live, TimePoint n
   const bool has_seed = live.seeds.contains(publisher.leader.id);
   if (!has_seed && !live.seeds.empty()) return false;
   const auto outage = now - published_at_;
-  if (publisher.history == History::conflicted) {
+  // A stranger that published at the same time as this node's publisher is not its successor.
+  const bool is_rival = expects_seeds_ && !has_seed && publisher.named_at < published_at_;
+  if (is_rival || publisher.history == History::conflicted) {
     return !live.has_observer && outage >= kObserverAbsence;
   }
   if (live.has_observer) return outage >= kConflictDelay;  // it may still become the publisher

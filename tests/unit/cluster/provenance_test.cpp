@@ -258,6 +258,27 @@ TEST_CASE("a node whose seeds are all dead finds a publisher, but gives the seed
   CHECK(node.choice.leader() == kProduction);
 }
 
+TEST_CASE("a stranger that published beside a node's own publisher is not its successor") {
+  Follower node{{.seeds = {{ip("10.0.0.1"), port(61420)}}}};
+  node.members = {publisher("10.0.0.1", kProduction)};
+  node.run(1s);
+  SUBCASE("it published at the same time") {
+    node.members.push_back(publisher("10.9.0.1", kStaging));
+    node.run(1s);
+    node.members.front().status = MemberStatus::host_down;
+    node.run(LeaderChoice::kObserverAbsence - 1s);
+    CHECK(node.choice.leader() == kProduction);
+    node.run(2s);
+    CHECK(node.choice.leader() == kStaging);
+  }
+  SUBCASE("it published afterwards") {
+    node.members.front().status = MemberStatus::host_down;
+    node.members.push_back(publisher("10.0.0.2", kSuccessor));
+    node.run(LeaderCheck::kPatience + 100ms);
+    CHECK(node.choice.leader() == kSuccessor);
+  }
+}
+
 TEST_CASE("a node expects its publisher's leader, or any publisher's if it has none") {
   Follower node{{.has_masters = true}, kProduction};
   node.members = {publisher("10.0.0.1", kProduction), publisher("10.9.0.1", kStaging)};
