@@ -9,6 +9,8 @@ namespace {
 // The backoff of a node that has not joined yet.
 constexpr Duration kMinJoinBackoff{200};
 constexpr Duration kMaxJoinBackoff{5'000};
+/// A former cluster can contact a starting node first, and a Join to its own seeds can be lost.
+constexpr Duration kFastRetryTime{2'000};
 /// A joined node keeps contacting the seeds, or two clusters that share them would never merge.
 constexpr Duration kSeedRetryInterval{5'000};
 constexpr std::size_t kAgentProbesPerSecond = 10;  // from all nodes together
@@ -25,7 +27,8 @@ Joiner::Joiner(const MemberTable& table, const NodeUid& self, const Timing& timi
       rng_{rng},
       seeds_{std::move(seeds)},
       next_attempt_{now},
-      backoff_{kMinJoinBackoff} {
+      backoff_{kMinJoinBackoff},
+      fast_retries_until_{now + kFastRetryTime} {
   shuffle_seeds();
   next_seed_retry_ = now + kSeedRetryInterval + Duration{rng_.below(5'000)};
 }
@@ -45,10 +48,10 @@ void Joiner::on_timer(TimePoint now, Outbox& out) {
   // Try every seed once even after joining, because the first to respond may know few members.
   const bool first_round = untried_seeds_ > 0;
   const bool alone = table_.alive() <= 1;
-  if (alone || first_round) {
+  if (alone || first_round || now < fast_retries_until_) {
     contact_seeds(std::max(batch, kMinSeedsPerAttempt), out);
     next_attempt_ = now + backoff_ + Duration{rng_.below(100)};
-    if (!first_round) backoff_ = std::min(backoff_ * 2, kMaxJoinBackoff);
+    if (alone && !first_round) backoff_ = std::min(backoff_ * 2, kMaxJoinBackoff);
   } else {
     if (now >= next_seed_retry_) {
       contact_seeds(std::max<std::size_t>(batch, 1), out);

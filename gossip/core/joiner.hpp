@@ -38,6 +38,7 @@ class Joiner {
   std::size_t untried_seeds_ = 0;
   TimePoint next_attempt_;
   Duration backoff_;
+  TimePoint fast_retries_until_;
   TimePoint next_seed_retry_{};
   TimePoint next_dead_retry_{};
 };

@@ -153,4 +153,17 @@ TEST_CASE("a node that reaches itself at another address does not report a dupli
   CHECK_FALSE(cluster.node(0).core->conflicted());
 }
 
+TEST_CASE("a starting node repeats a lost join although another cluster has contacted it") {
+  gossip::sim::Cluster net{3, 1};
+  net.node(2).tags = {{"padding", std::string(120, 'x')}};
+  net.network().max_datagram = 200;  // drops only the joins of node 2
+  net.start(0, {});
+  net.start(2, {0});
+  net.start(1, {2});
+  net.run_for(600ms);
+  REQUIRE(net.node(2).core->members().alive() == 2);
+  net.network().max_datagram = gossip::kMaxDatagram;
+  CHECK(net.run_until([&net] { return net.node(2).core->members().alive() == 3; }, 1s));
+}
+
 TEST_SUITE_END();
