@@ -7,7 +7,7 @@ muster_test(cluster_test LABEL unit
     unit/cluster/subnets_test.cpp unit/cluster/watch_test.cpp
     unit/cluster/drain_test.cpp unit/cluster/start_times_test.cpp unit/cluster/succession_test.cpp
     unit/cluster/unwanted_tasks_test.cpp
-    unit/cluster/provenance_test.cpp
+    unit/cluster/provenance_test.cpp unit/cluster/stale_agents_test.cpp
     unit/cluster/task_gate_test.cpp
   DEPENDS muster::cluster::core)
 

@@ -252,7 +252,12 @@ std::vector<RecordWrite> Cluster::adopt_slice(std::size_t records, TimePoint now
   };
   if (!adoption_->owners) {
     adoption_->owners = true;
-    for (const auto& [id, agent] : table_.agents()) take(shard_of(*agent), record_key(id));
+    for (const auto& [id, agent] : table_.agents()) {
+      // The record of a stale agent would make the other nodes' stale tasks on it visible.
+      const bool is_stale = !table_.is_confirmed_agent(id) && id.str() != kExternalFramework;
+      (is_stale ? saved : known).push_back(table_.read(shard_of(*agent), record_key(id)));
+    }
+    has_unpublished_agents_ = !saved.empty();
     for (const auto& [id, one] : table_.frameworks()) {
       take({ShardKind::frameworks, {}}, record_key(id));
     }
@@ -434,7 +439,13 @@ ClusterDelta Cluster::loop_back(std::vector<RecordWrite> writes) {
 void Cluster::mark_complete(std::vector<RecordWrite>& writes) {
   if (!complete_ || !observed_ || busy()) return;
   // While a master recovers, this node's disk is not the whole: others would drop what it lacks.
-  if (!is_verified() && !table_.complete_record()) return;
+  if (!is_verified() && (!table_.complete_record() || has_unpublished_agents_)) return;
+  if (std::exchange(has_unpublished_agents_, false)) {
+    // The record counts the saved agents that are still held, and followers wait for all of them.
+    for (const auto& [id, agent] : table_.agents()) {
+      writes.push_back(table_.read(shard_of(*agent), record_key(id)));
+    }
+  }
   const CompleteRecord now{table_.agents().size(), table_.speakers().size()};
   if (table_.complete_record() == now) return;
   auto encoded = encode(now);

@@ -667,7 +667,7 @@ void Editor::adopt_one(const RecordWrite& write, Source source) {
       if (const auto agent = decode_agent(write.key, value)) {
         Owner& owner = agents_[agent->id];
         owner.published = true;
-        owner.hash = hash;
+        owner.hash = source == Source::unpublished ? 0 : hash;
         forget_unseen(owner);
         if (agent->unseen) note_unseen(owner);
       }

@@ -62,7 +62,7 @@ class Editor {
   enum class Source : std::uint8_t {
     replica,      // an earlier publisher
     saved,        // the saved state of a node that replicates nothing
-    unpublished,  // the saved state; a task is written once Mesos reports it
+    unpublished,  // the saved state; a task or agent is written once Mesos reports it
   };
 
   /// Adopts one slice of existing records, and ignores invalid ones; settle() then returns the
