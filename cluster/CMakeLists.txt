@@ -7,7 +7,7 @@ muster_library(cluster::core
     core/node_addresses.hpp core/static_backends.hpp
     core/vip_address.hpp core/vip_allocator.hpp core/watch.hpp core/precedence.hpp
     core/start_times.hpp core/succession.hpp core/unwanted_tasks.hpp
-    core/endpoint_reuse.hpp core/leader_check.hpp core/leader_choice.hpp core/provenance.hpp core/reported_agents.hpp core/standing.hpp
+    core/endpoint_reuse.hpp core/leader_check.hpp core/leader_choice.hpp core/provenance.hpp core/replaced_agents.hpp core/reported_agents.hpp core/standing.hpp
   SOURCES
     core/checks.cpp core/task_gate.cpp core/cluster.cpp core/election.cpp
     core/drain_replicator.cpp core/static_vip_overrides.cpp core/terminations.cpp core/vip_claims.cpp
@@ -17,5 +17,5 @@ muster_library(cluster::core
     core/record_task.cpp core/network_part.cpp core/record_marathon.cpp core/record_subnet.cpp core/records.cpp core/saved_state.cpp core/subnets.cpp core/table.cpp
     core/vip_address.cpp core/vip_allocator.cpp core/watch.cpp core/external.cpp
     core/node_addresses.cpp core/static_backends.cpp
-    core/endpoint_reuse.cpp core/leader_check.cpp core/leader_choice.cpp core/provenance.cpp core/reported_agents.cpp core/standing.cpp
+    core/endpoint_reuse.cpp core/leader_check.cpp core/leader_choice.cpp core/provenance.cpp core/replaced_agents.cpp core/reported_agents.cpp core/standing.cpp
   DEPENDS muster::base)

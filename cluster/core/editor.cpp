@@ -452,6 +452,27 @@ void Editor::drop_if_done(Map& map, typename Map::iterator owner, Writes& out) {
   if (state.told == 0) map.erase(owner);
 }
 
+void Editor::end_agents(const std::set<AgentId>& ids, Writes& out) {
+  if (ids.empty()) return;
+  for (const AgentId& id : ids) {
+    const auto agent = agents_.find(id);
+    if (agent == agents_.end()) continue;
+    forget_unseen(agent->second);
+    agent->second.seen = snapshot_;  // prevents keep_unseen() from keeping it
+    let_go(agents_, id, out);
+  }
+  std::vector<TaskKey> keys;
+  for (const auto& [key, task] : tasks_) {
+    if (ids.contains(task.agent->first)) keys.push_back(key);
+  }
+  for (const TaskKey& key : keys) remove_task(key, out);
+}
+
+bool Editor::is_listed(const AgentId& id) const {
+  const auto agent = agents_.find(id);
+  return agent != agents_.end() && agent->second.seen == snapshot_ && !agent->second.leaving;
+}
+
 void Editor::put_masters(const std::vector<Master>& masters, Writes& out) {
   masters_seen_ = snapshot_;
   std::map<Endpoint, const Master*> named;

@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -82,6 +83,10 @@ class Editor {
   void note_gap() noexcept { gap_ = true; }
   /// Removes a task that has evidently ended, although Mesos has not reported that.
   void end_task(const TaskKey& key, std::vector<RecordWrite>& out) { remove_task(key, out); }
+  /// Removes agents and their tasks, without hold-down.
+  void end_agents(const std::set<AgentId>& ids, std::vector<RecordWrite>& out);
+  /// Returns true if the master currently lists the agent.
+  bool is_listed(const AgentId&) const;
 
   /// Allocations of VIP addresses that another made in vain. Returns what has to be corrected.
   std::vector<RecordWrite> claim(std::span<const RecordWrite>);

@@ -169,7 +169,7 @@ TEST_CASE("both halves of a partition hear their own agents, and all of them aft
   });
 }
 
-TEST_CASE("an agent that Mesos gives up takes its tasks from sight, and brings them back") {
+TEST_CASE("an agent that Mesos gives up makes its tasks last resorts, and brings them back") {
   World world;
   fill(world, 40);
   world.add("a", "few.marathon", 4);  // few enough to be believed at once
@@ -185,8 +185,8 @@ TEST_CASE("an agent that Mesos gives up takes its tasks from sight, and brings t
   ++world.changes;
   whole.run_for(2s);
   for (const auto& [i, seat] : whole.seats) {
-    CHECK_FALSE(seat->cluster.view().tasks().contains(key("a")));
-    CHECK(seat->cluster.view().tasks().size() == 40);
+    CHECK(seat->cluster.view().tasks().at(key("a"))->agent_unreachable);  // its host is alive
+    CHECK(seat->cluster.view().tasks().size() == 41);
   }
   world.agents.insert(4);
   ++world.changes;

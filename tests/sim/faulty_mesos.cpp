@@ -13,6 +13,7 @@ FaultyMesos::FaultyMesos(std::string name, std::uint8_t network)
 Agent FaultyMesos::new_agent(unsigned index) {
   Agent agent = make_agent(name_ + std::to_string(term_) + "-S" + std::to_string(next_id_++));
   agent.addresses = {IpAddress{IpAddress::V4{10, network_, 0, static_cast<std::uint8_t>(index)}}};
+  agent.port = port(5051);
   return agent;
 }
 

@@ -21,8 +21,16 @@ inline Port port(unsigned number) {
   return Port::from(number).value();
 }
 
+inline std::uint32_t hash_of(const std::string& id) {
+  std::uint32_t hash = 0;
+  for (const char c : id) hash = hash * 31 + static_cast<std::uint8_t>(c);
+  return hash;
+}
+
+/// Each agent has its own port, because an agent that takes a missing agent's endpoint ends it.
 inline Agent make_agent(const std::string& id) {
-  return {AgentId{id}, id + ".test", {ip("10.0.0.1")}, port(5051)};
+  const Port own = port(id == "a1" ? 5051 : 6000 + hash_of(id) % 50'000);
+  return {AgentId{id}, id + ".test", {ip("10.0.0.1")}, own};
 }
 
 inline Framework make_framework(const std::string& id) {
@@ -31,8 +39,7 @@ inline Framework make_framework(const std::string& id) {
 
 /// Each task has its own endpoint, because a task that takes a held task's endpoint ends it.
 inline Endpoint endpoint_of(const std::string& task) {
-  std::uint32_t hash = 0;
-  for (const char c : task) hash = hash * 31 + static_cast<std::uint8_t>(c);
+  const std::uint32_t hash = hash_of(task);
   const auto byte = [hash](unsigned shift) { return static_cast<std::uint8_t>(hash >> shift); };
   return {IpAddress{IpAddress::V4{9, byte(16), byte(8), byte(0)}}, port(31000)};
 }

@@ -66,6 +66,13 @@ struct Replica {
   TimePoint now = kStart;
 };
 
+/// Returns the records that the daemon on an agent's host writes.
+std::vector<RecordWrite> local_report(const Agent& agent, const std::vector<Task>& tasks) {
+  Speaker reporter{{}, agent.id, "reporter", {}, kStart, kWall};
+  return reporter.observe(snapshot_of({agent}, tasks), kStart, kWall);
+}
+
+const Agent kSuccessor = agent_at("successor", 5051);
 const Agent kFormer = agent_at("former", 5051);
 const Agent kOther = agent_at("other", 5052);
 
@@ -103,6 +110,58 @@ TEST_CASE("a publisher that has just received a complete state does not publish 
   follower.receive(successor.publish(while_recovering(current)));
   CHECK_FALSE(follower.knows(kFormer));
   CHECK(follower.cluster.view().complete_record()->agents == 1);
+}
+
+TEST_CASE("the publisher removes a missing agent when another has its address and port") {
+  const Task old = make_task("old", "former");
+  Replica publisher;
+  Replica follower;
+  follower.receive(publisher.publish(snapshot_of({kFormer}, {old})));
+  publisher.receive(local_report(kFormer, {old}));
+  follower.receive(local_report(kFormer, {old}));
+
+  bool is_replaced = false;
+  Observation snapshot = while_recovering(snapshot_of({}, {}));
+  SUBCASE("the successor has the same port") {
+    snapshot.agents = {kSuccessor};
+    is_replaced = true;
+  }
+  SUBCASE("a second agent of the host has another port") {
+    snapshot.agents = {kOther};
+  }
+  SUBCASE("the master lists both") {
+    snapshot.agents = {kFormer, kSuccessor};
+  }
+  follower.receive(publisher.publish(snapshot));
+  CHECK(publisher.serves("old") == !is_replaced);
+  CHECK(follower.serves("old") == !is_replaced);
+}
+
+TEST_CASE("a follower removes a saved agent when the master lists its successor") {
+  const Task old = make_task("old", "former");
+  Replica follower{snapshot_of({kFormer}, {old})};
+  follower.receive(local_report(kFormer, {old}));
+  REQUIRE(follower.serves("old"));
+  Observation snapshot = snapshot_of({kSuccessor}, {make_task("new", "successor")});
+  SUBCASE("the master has recovered") {}
+  SUBCASE("the master waits for other agents") {
+    snapshot.recovering = true;
+  }
+  follower.receive(Replica{}.publish(snapshot));
+  CHECK_FALSE(follower.serves("old"));
+  CHECK(follower.serves("new"));
+}
+
+TEST_CASE("a follower keeps its agent if a publisher of 0.7.0 publishes the predecessor") {
+  Replica follower{snapshot_of({kSuccessor}, {make_task("new", "successor")})};
+  std::vector<RecordWrite> writes{{shard_of(kFormer), record_key(kFormer.id), *encode(kFormer)}};
+  SUBCASE("while the master recovers") {}
+  SUBCASE("in a complete state whose other agent has not arrived yet") {
+    writes.push_back({{ShardKind::masters, {}}, complete_key(), *encode(CompleteRecord{2, 0})});
+  }
+  follower.receive(writes);
+  follower.run(1min);
+  CHECK(follower.serves("new"));
 }
 
 TEST_SUITE_END();
