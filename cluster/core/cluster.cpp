@@ -175,6 +175,9 @@ ClusterDelta Cluster::set_members(std::span<const Member> members, TimePoint now
   last_now_ = now;
   liveness_.update(members, now);
   if (leading()) editor_->hosts_changed();
+  if (leading() && editor_->held_agents().size() > 0 && !table_.speakers().empty()) {
+    reuse_.request_scan(now);  // see is_speaker_down()
+  }
   return finish(table_.set_down(liveness_.down()));
 }
 
@@ -494,7 +497,15 @@ bool Cluster::is_unverified(const TaskKey& key, const TaskRow& row) const {
   if (!leading()) return false;
   // A local report stays as it was when its agent vanished, if the daemon stopped too.
   return row.value->host_down() || editor_->held_tasks().holds(key) ||
-         (row.is_local() && editor_->held_agents().holds(*row.agent));
+         (row.is_local() && editor_->held_agents().holds(*row.agent) &&
+          is_speaker_down(*row.agent));
+}
+
+bool Cluster::is_speaker_down(const AgentId& agent) const {
+  const auto speaker = table_.speakers().find(agent);
+  if (speaker == table_.speakers().end()) return false;
+  const Member* const node = liveness_.find(NodeId{speaker->second.node});
+  return node != nullptr && node->status != MemberStatus::alive;
 }
 
 void Cluster::watch_endpoints(const ClusterDelta& delta) {

@@ -72,6 +72,19 @@ std::vector<RecordWrite> local_report(const Agent& agent, const std::vector<Task
   return reporter.observe(snapshot_of({agent}, tasks), kStart, kWall);
 }
 
+Member reporter(MemberStatus status) {
+  Member member;
+  member.id = NodeId{"reporter"};
+  member.status = status;
+  return member;
+}
+
+Task task_at_endpoint_of(const Task& former, const std::string& agent) {
+  Task task = make_task("new", agent);
+  task.ports[0].endpoints = former.ports[0].endpoints;
+  return task;
+}
+
 const Agent kSuccessor = agent_at("successor", 5051);
 const Agent kFormer = agent_at("former", 5051);
 const Agent kOther = agent_at("other", 5052);
@@ -162,6 +175,40 @@ TEST_CASE("a follower keeps its agent if a publisher of 0.7.0 publishes the pred
   follower.receive(writes);
   follower.run(1min);
   CHECK(follower.serves("new"));
+}
+
+TEST_CASE("a live local report ends a saved task while the master awaits the agent") {
+  const Task old = make_task("old", "former");
+  Replica publisher{snapshot_of({kFormer}, {old})};
+  publisher.cluster.set_members(std::vector{reporter(MemberStatus::alive)}, publisher.now);
+  publisher.publish(while_recovering(snapshot_of({}, {})));
+  publisher.receive(local_report(kFormer, {task_at_endpoint_of(old, "former")}));
+  CHECK_FALSE(publisher.serves("old"));
+  CHECK(publisher.serves("new"));
+}
+
+TEST_CASE("the report of a vanished agent does not route to a successor with another port") {
+  const Task old = make_task("old", "former");
+  Replica publisher;
+  publisher.cluster.set_members(std::vector{reporter(MemberStatus::alive)}, publisher.now);
+  publisher.publish(snapshot_of({kFormer}, {old}));
+  publisher.receive(local_report(kFormer, {old}));
+  publisher.run(2 * Editor::kHandOver);
+  const auto stop_daemon = [&publisher] {
+    publisher.cluster.set_members(std::vector{reporter(MemberStatus::daemon_down)}, publisher.now);
+    publisher.run(100ms);
+  };
+  const Observation reused = snapshot_of({kOther}, {task_at_endpoint_of(old, "other")});
+  SUBCASE("the daemon's failure is known first") {
+    stop_daemon();
+    publisher.publish(while_recovering(reused));
+  }
+  SUBCASE("the successor is known first") {
+    publisher.publish(while_recovering(reused));
+    stop_daemon();
+  }
+  CHECK_FALSE(publisher.serves("old"));
+  CHECK(publisher.serves("new"));
 }
 
 TEST_SUITE_END();
