@@ -128,6 +128,9 @@ void Cluster::lead(bool after_gap) {
   if (after_gap) editor_->note_gap();
   succession_ = Succession{table_};
   append(writes_, overrides_.commit());
+  for (const auto& [key, shard] : std::exchange(removed_locally_, {})) {
+    writes_.push_back(table_.read(shard, key));
+  }
   // Saved tasks that were missing from a publisher's complete state have ended, unless the snapshot
   // lists them. Without such a state, this node serves its saved tasks until the master responds.
   const bool received_complete_state =
@@ -163,6 +166,7 @@ std::shared_ptr<void> Cluster::follow() {
 void Cluster::unconfirm() {
   drop_at_.reset();
   reported_ = {};
+  removed_locally_.clear();
   table_.unconfirm();
   reuse_.scan_on_next_start();
 }
@@ -551,6 +555,9 @@ ClusterDelta Cluster::end_tasks(const std::set<TaskKey>& keys) {
     } else if (row.is_local() ? row.from_disk
                               : !table_.is_confirmed(row) || is_unreported(table_, row)) {
       local.push_back({row.shard_of(*row.value), record_key(key), std::nullopt});
+      if (!leading() && !row.is_local() && table_.is_confirmed(row)) {
+        removed_locally_.insert_or_assign(local.back().key, local.back().shard);
+      }
     } else if (row.is_local()) {
       reported.tasks_gone.push_back({key, GoneReason::terminal});
     }
@@ -696,6 +703,7 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
   join(delta, apply(drains_.receive(writes, now)));
   if (!leading()) {
     claims_.collect(others);
+    for (const RecordWrite& write : others) removed_locally_.erase(write.key);
     join(delta, overrides_.empty() ? apply(others) : apply(overrides_.filter_published(others)));
     join(delta, remove_replaced_agents(others));
     watch_completeness(now);

@@ -211,4 +211,29 @@ TEST_CASE("the report of a vanished agent does not route to a successor with ano
   CHECK(publisher.serves("new"));
 }
 
+TEST_CASE("a new publisher deletes the record of a task that it removed as a follower") {
+  const Task old = make_task("old", "former");
+  const Task successor = task_at_endpoint_of(old, "former");
+  const std::vector<RecordWrite> replica = Replica{}.publish(snapshot_of({kFormer}, {old}));
+  Replica node;
+  node.receive(replica);
+  node.receive(local_report(kFormer, {old}));
+  node.receive({{{ShardKind::agent_tasks, kFormer.id}, record_key(key("old")), std::nullopt}});
+  node.receive(local_report(kFormer, {successor}));
+  REQUIRE_FALSE(node.serves("old"));
+
+  bool is_reported_again = false;
+  SUBCASE("the task has ended") {}
+  SUBCASE("the task was reported again") {
+    is_reported_again = true;
+    Task moved = old;
+    moved.ports[0].endpoints = {endpoint_of("elsewhere")};
+    node.receive(Replica{}.publish(snapshot_of({kFormer}, {moved})));
+  }
+  Replica newcomer;
+  newcomer.receive(replica);
+  newcomer.receive(node.publish(while_recovering(snapshot_of({}, {}))));
+  CHECK(newcomer.serves("old") == is_reported_again);
+}
+
 TEST_SUITE_END();
