@@ -163,8 +163,8 @@ bool Participant::admit(const Observation& observation, const MesosLeader& leade
   }
   reach_ = !hides_tasks;
   steps.leaves_cluster = choice_.publish(leader) == LeaderChoice::Change::moved;
-  const bool lacks_tasks = standing_.state() == ReplicaState::established &&
-                           !view.complete_record() && observation.recovering;
+  const bool lacks_tasks =
+      standing_.state() == ReplicaState::established && !view.complete_record();
   if (steps.leaves_cluster || lacks_tasks || standing_.state() == ReplicaState::outdated) {
     start_provisional_replica(steps);
   }

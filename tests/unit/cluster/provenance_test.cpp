@@ -10,6 +10,7 @@
 #include "cluster/core/cluster.hpp"
 #include "cluster/core/election.hpp"
 #include "cluster/core/leader_choice.hpp"
+#include "cluster/core/participant.hpp"
 #include "cluster/core/standing.hpp"
 #include "tests/support/seeds.hpp"
 #include "tests/unit/cluster/samples.hpp"
@@ -470,6 +471,34 @@ TEST_CASE("a host port that a task does not declare still ends the held task tha
   cluster.observe(snapshot, kStart + 1s, kWall);
   CHECK_FALSE(cluster.view().task(key("t0")));
   CHECK(cluster.view().task(key("t1")));
+}
+
+TEST_CASE("a standby takes an established term only with a complete replica") {
+  ClusterOptions options;
+  options.replicated = true;
+  Cluster source{options};
+  source.lead();
+  source.observe(make_snapshot(3), kStart, kWall);
+  while (source.busy()) source.advance(100, kStart, kWall);
+
+  Cluster cluster{options};
+  Participant standby{cluster, NodeId{"self"}, "auto", false, {}, kStart};
+  std::vector<Member> members{publisher("10.0.0.1", kProduction),
+                              follower("10.0.0.2", kProduction)};
+  members.back().metadata[std::string{kObserverKey}] = "no";
+  REQUIRE(standby.decide(members, true, 0, kStart + 2s).discard_replica);
+  standby.begin_new_replica();
+  ReplicaState expected = provisional;
+  SUBCASE("the replica has not arrived") {}
+  SUBCASE("the replica is complete") {
+    cluster.replicate(source.take_writes(), kStart + 2s);
+    expected = established;
+  }
+  members.front().status = MemberStatus::host_down;
+  standby.decide(members, true, 0, kStart + 3s);
+  Steps steps;
+  REQUIRE(standby.admit(make_snapshot(3), kProduction, kStart + 3s, steps));
+  CHECK(parse_provenance(standby.metadata().at(std::string{kReplicaKey}))->state == expected);
 }
 
 TEST_SUITE_END();
