@@ -32,7 +32,6 @@ LeaderChoice::Change LeaderChoice::update(std::span<const Member> members, bool 
   const bool confirmed = leader_.is_known() ? feeds || own_leader().id == leader_.id : !feeds;
   state_ = confirmed ? LeaderState::confirmed : LeaderState::unconfirmed;
   Change change = Change::none;
-  awaits_introduction_ = false;
   if (!feeds) change = follows ? verify_publisher(live) : choose_publisher(live, now);
   has_publisher_ = feeds || live.publishers.contains(leader_.id);
   if (has_publisher_) published_at_ = now;
@@ -142,8 +141,9 @@ LeaderChoice::Change LeaderChoice::choose_publisher(const Survey& live, TimePoin
     if (!is_new || !(is_plausible || live.seeds.contains(id))) continue;
     // A stranger may belong to another cluster, whose publisher this node has not met yet.
     const bool is_stranger = expects_seeds_ && is_plausible && id != own_leader().id;
+    // The last of these delays lets the stranger's replica arrive.
+    if (is_stranger) elections_from_ = now + kIntroduction;
     if (!is_stranger || now - peer->named_at >= kIntroduction) return follow(*peer);
-    awaits_introduction_ = true;
   }
   return Change::none;
 }

@@ -61,10 +61,10 @@ class LeaderChoice {
   /// this node's if it has a publisher, and otherwise those of all publishers.
   std::set<std::string> expected_leaders() const;
   LeaderState state() const noexcept { return state_; }
-  /// Returns true if the node may be about to follow a member. It must not hold an election then,
-  /// because it would publish without that member's replica.
-  bool is_pending() const noexcept {
-    return awaits_introduction_ || state_ == LeaderState::waiting;
+  /// Returns true if the node may be about to copy a member's replica. It must not hold an election
+  /// then, because it would publish without that replica.
+  bool is_pending(TimePoint now) const noexcept {
+    return now < elections_from_ || state_ == LeaderState::waiting;
   }
   /// Returns true if the member takes no part in this node's elections.
   bool is_foreign(const Member& member) const;
@@ -100,10 +100,10 @@ class LeaderChoice {
   LeaderCheck check_;
   MesosLeader leader_;
   LeaderState state_ = LeaderState::confirmed;
-  bool expects_seeds_;                // `gossip.join` is not empty, although seeds_ may still be
-  bool awaits_introduction_ = false;  // see kIntroduction
-  bool has_publisher_ = false;        // of leader_; it may be this node
-  TimePoint published_at_;            // when leader_ last had a publisher, or the start
+  bool expects_seeds_;          // `gossip.join` is not empty, although seeds_ may still be
+  bool has_publisher_ = false;  // of leader_; it may be this node
+  TimePoint published_at_;      // when leader_ last had a publisher, or the start
+  TimePoint elections_from_{};  // see is_pending()
   std::optional<TimePoint> disputed_since_;  // the masters contradict leader_
   std::map<NodeId, Peer> peers_;
   std::map<std::string, MesosLeader> conflicts_;

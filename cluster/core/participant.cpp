@@ -58,7 +58,7 @@ Steps Participant::decide(std::span<const Member> members, bool reach, unsigned 
   const ReplicaState before = standing_.state();
   const Standing::Self self{cluster_.leading(), reach, cluster_.is_verified(), silent_peers};
   if (standing_.update(peers, self, now)) yield(now, steps);
-  if (!choice_.is_pending()) take_role(elect(std::move(peers), now), now, steps);
+  if (!choice_.is_pending(now)) take_role(elect(std::move(peers), now), now, steps);
   // An outdated publisher needs a snapshot to start its provisional replica.
   const bool became_outdated =
       before != standing_.state() && standing_.state() == ReplicaState::outdated;
