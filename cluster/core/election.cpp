@@ -74,6 +74,7 @@ bool Election::may_take_term(TimePoint now) {
 
 Role Election::decide(std::span<const Member> members, bool reach, TimePoint now) {
   again_.reset();
+  is_paused_ = false;
   if (std::exchange(superseded_, false)) {
     // The news of who did it may be behind the news that it was done.
     listen_until_ = std::max(listen_until_, now + kPatience);
@@ -188,7 +189,8 @@ bool Election::makes_room(const Field& field, bool reach, TimePoint now) {
 bool Election::may_elect(TimePoint now) {
   if (elections_.size() < kBurst) return true;
   at(elections_.front() + kPause);
-  return now >= elections_.front() + kPause;
+  is_paused_ = now < elections_.front() + kPause;
+  return !is_paused_;
 }
 
 void Election::at(TimePoint when) {

@@ -88,6 +88,8 @@ class Election {
   /// When decide() should be asked again, at the latest.
   std::optional<TimePoint> next_deadline() const noexcept { return again_; }
   Role role() const noexcept { return role_; }
+  /// Returns true if the last decide() would have elected this node, but for kPause.
+  bool is_paused() const noexcept { return is_paused_; }
   /// This node has made room for that reason: to be told of it as kReachKey "no".
   bool in_vain(TimePoint now) const noexcept { return now < in_vain_until_; }
 
@@ -105,6 +107,7 @@ class Election {
   TimePoint listen_until_;
   Role role_ = Role::follower;
   bool superseded_ = false;
+  bool is_paused_ = false;
   std::map<NodeId, TimePoint> unreaching_;  // publishers without a stream, since when
   std::vector<TimePoint> elections_;        // the last kBurst that this node won or saw
   NodeId editor_;                           // as last seen

@@ -73,6 +73,7 @@ class Participant {
   bool admit(const Observation&, const MesosLeader& leader, TimePoint now, Steps&,
              bool hides_tasks = false);
 
+  const Election& election() const noexcept { return election_; }
   Role role() const noexcept { return role_; }
   /// What is told of this node at the start.
   const std::map<std::string, std::string>& metadata() const noexcept { return said_; }

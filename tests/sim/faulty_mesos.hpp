@@ -50,6 +50,8 @@ class FaultyMesos final : public Feed {
   /// Returns null for a task of another cluster.
   const Life* find(const TaskKey& key) const;
   const std::set<TaskKey>& running() const noexcept { return running_; }
+  /// Changes whenever a task starts or ends.
+  std::uint64_t revision() const noexcept { return 2 * lives_.size() - running_.size(); }
 
  private:
   struct Reader {
