@@ -428,7 +428,8 @@ ClusterDelta Cluster::loop_back(std::vector<RecordWrite> writes) {
   }
   if (done != nullptr) {
     auto ends = terminations_.observe(*done);
-    end_replaced_agents(done->agents, ends);
+    const auto is_missing = [this](const AgentId& id) { return !editor_->is_listed(id); };
+    editor_->end_agents(replaced_agents(table_, done->agents, is_missing), ends);
     if (!ends.empty()) join(delta, apply(ends));
     append(writes, std::move(ends));
     join(delta, apply(drains_.remove_terminated(*done)));
@@ -443,16 +444,6 @@ ClusterDelta Cluster::loop_back(std::vector<RecordWrite> writes) {
     append(writes_, std::move(writes));
   }
   return finish(std::move(delta));
-}
-
-/// On the publisher, removes the missing agents whose successors the master has just reported.
-void Cluster::end_replaced_agents(const std::vector<Agent>& reported,
-                                  std::vector<RecordWrite>& out) {
-  std::vector<const Agent*> current;
-  current.reserve(reported.size());
-  for (const Agent& agent : reported) current.push_back(&agent);
-  const auto is_missing = [this](const AgentId& id) { return !editor_->is_listed(id); };
-  editor_->end_agents(replaced_agents(table_, current, is_missing), out);
 }
 
 void Cluster::mark_complete(std::vector<RecordWrite>& writes) {
@@ -768,38 +759,26 @@ std::vector<RecordWrite> Cluster::settle_claims() {
   return writes;
 }
 
-/// Returns true if the publisher's state is complete, and all of its agents have arrived.
-bool Cluster::has_all_agents() const {
-  const auto& wanted = table_.complete_record();
-  return wanted && table_.agents().size() >= table_.unconfirmed_agents() + wanted->agents;
-}
-
-/// On a follower, removes the unconfirmed agents whose successors are known after `writes`.
+/// On a follower, removes the unconfirmed agents whose successors are among `writes`.
 ClusterDelta Cluster::remove_replaced_agents(std::span<const RecordWrite> writes) {
-  const auto concerns_agents = [](const RecordWrite& write) {
-    const RecordKind kind = write.key.kind;
-    return kind == RecordKind::agent || kind == RecordKind::reported_agent ||
-           kind == RecordKind::complete;
-  };
-  if (table_.unconfirmed_agents() == 0 || std::ranges::none_of(writes, concerns_agents)) return {};
-  const auto is_unconfirmed = [this](const AgentId& id) { return !table_.is_confirmed_agent(id); };
-  // A record alone does not show that an agent is current: before 0.8.0, a publisher also published
-  // the agents of its saved state.
-  const bool is_complete = has_all_agents();
-  std::vector<const Agent*> current;
-  for (const auto& [id, agent] : table_.agents()) {
-    if ((is_complete || reported_.is_marked(id)) && !is_unconfirmed(id))
-      current.push_back(agent.get());
+  if (!published_agents_are_current_ || table_.unconfirmed_agents() == 0) return {};
+  std::vector<Agent> published;
+  for (const RecordWrite& write : writes) {
+    if (write.key.kind != RecordKind::agent || !write.value) continue;
+    if (const auto agent = table_.agent(AgentId{write.key.id})) published.push_back(*agent);
   }
+  const auto is_unconfirmed = [this](const AgentId& id) { return !table_.is_confirmed_agent(id); };
   std::vector<RecordWrite> deletions;
-  for (const AgentId& id : replaced_agents(table_, current, is_unconfirmed)) {
+  for (const AgentId& id : replaced_agents(table_, published, is_unconfirmed)) {
     deletions.push_back({{ShardKind::agent, id}, record_key(id), std::nullopt});
   }
   return apply(deletions);
 }
 
 void Cluster::watch_completeness(TimePoint now) {
-  if (!has_all_agents() || table_.speakers().size() < table_.complete_record()->speakers) return;
+  const auto& wanted = table_.complete_record();
+  if (!wanted || table_.agents().size() < table_.unconfirmed_agents() + wanted->agents) return;
+  if (table_.speakers().size() < wanted->speakers) return;
   if (!complete_ && !settled_at_) settled_at_ = now + kSettle;
   const bool any = claims_.is_collecting() || !table_.all_confirmed() || table_.from_disk() > 0;
   if (any && !drop_at_) drop_at_ = now + kDropUnconfirmed;

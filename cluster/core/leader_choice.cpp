@@ -43,7 +43,9 @@ LeaderChoice::Survey LeaderChoice::survey(std::span<const Member> members, TimeP
   Survey live;
   std::map<NodeId, Peer> former = std::exchange(peers_, {});
   for (const Member& member : members) {
-    const auto [state, leader] = provenance_of(member);
+    const Provenance provenance = provenance_of(member);
+    const ReplicaState state = provenance.state;
+    const MesosLeader& leader = provenance.leader;
     const bool alive = member.status == MemberStatus::alive;
     const bool observes = alive && leader.is_known() && member.tag(kObserverKey) != "no";
     if (observes && leader.id == leader_.id) live.has_observer = true;

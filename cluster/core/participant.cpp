@@ -1,5 +1,6 @@
 #include "cluster/core/participant.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/assert.hpp"
@@ -9,6 +10,15 @@ namespace {
 
 bool has_state(const Table& view) {
   return !view.agents().empty() || !view.vip_records().empty();
+}
+
+std::string replica_tag(ReplicaState state, const MesosLeader& leader) {
+  return to_string(Provenance{.state = state, .leader = leader, .withholds_saved_agents = true});
+}
+
+/// A former publisher counts too, because its records can still be in the replica.
+bool may_publish_saved_agents(const Member& member) {
+  return member.tag(kObserverKey) != "no" && !provenance_of(member).withholds_saved_agents;
 }
 
 }  // namespace
@@ -23,7 +33,7 @@ Participant::Participant(Cluster& cluster, NodeId self, std::string observer, bo
       has_only_saved_state_{has_state(cluster.view())},
       said_{std::move(metadata)} {
   said_[std::string{kObserverKey}] = std::move(observer);
-  said_[std::string{kReplicaKey}] = to_string(Provenance{});
+  said_[std::string{kReplicaKey}] = replica_tag(ReplicaState::outdated, {});
   said_[std::string{kLegacyProvenanceKey}] = kLegacyProvisional;
 }
 
@@ -55,6 +65,7 @@ Steps Participant::decide(std::span<const Member> members, bool reach, unsigned 
     yield(now, steps);
   }
   std::vector<Member> peers = without_foreign(members);
+  cluster_.set_published_agents_are_current(std::ranges::none_of(peers, may_publish_saved_agents));
   const ReplicaState before = standing_.state();
   const Standing::Self self{cluster_.leading(), reach, cluster_.is_verified(), silent_peers};
   if (standing_.update(peers, self, now)) yield(now, steps);
@@ -134,7 +145,7 @@ void Participant::take_role(Role role, TimePoint now, Steps& steps) {
 void Participant::announce(TimePoint now, Steps& steps) {
   auto say = said_;
   const ReplicaState state = standing_.state();
-  say[std::string{kReplicaKey}] = to_string(Provenance{state, choice_.leader()});
+  say[std::string{kReplicaKey}] = replica_tag(state, choice_.leader());
   // Release 0.4.0 would rather have no publisher than a provisional one, so the flag lasts only
   // until this node has met the others, and could yield to theirs.
   const bool flagged = state == ReplicaState::outdated ||

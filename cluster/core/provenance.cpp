@@ -9,10 +9,11 @@
 namespace muster::cluster {
 namespace {
 
-// The text has three words: the state, the leader's ID and the leader's address.
+// The words of the text are the state, the leader's ID, the leader's address, and optional flags.
 constexpr std::array<std::string_view, 3> kStateNames{"outdated", "provisional", "established"};
 /// Keeps the text within the 128 bytes of a tag.
 constexpr std::size_t kMaxWordLength = 56;
+constexpr char kWithholdsSavedAgents = 'A';
 
 std::string printable_word(std::string_view text) {
   std::string word{text.substr(0, kMaxWordLength)};
@@ -36,8 +37,10 @@ MesosLeader sanitized(const MesosLeader& leader) {
 }
 
 std::string to_string(const Provenance& provenance) {
-  return std::string{kStateNames.at(static_cast<std::size_t>(provenance.state))} + ' ' +
-         provenance.leader.id + ' ' + provenance.leader.address;
+  std::string text = std::string{kStateNames.at(static_cast<std::size_t>(provenance.state))} + ' ' +
+                     provenance.leader.id + ' ' + provenance.leader.address;
+  if (provenance.withholds_saved_agents) text += {' ', kWithholdsSavedAgents};
+  return text;
 }
 
 std::optional<Provenance> parse_provenance(std::string_view text) {
@@ -46,6 +49,7 @@ std::optional<Provenance> parse_provenance(std::string_view text) {
   Provenance provenance{.state = static_cast<ReplicaState>(name - kStateNames.begin())};
   provenance.leader.id = printable_word(take_field(text, ' '));
   provenance.leader.address = printable_word(take_field(text, ' '));
+  provenance.withholds_saved_agents = take_field(text, ' ').starts_with(kWithholdsSavedAgents);
   return provenance;
 }
 

@@ -26,6 +26,9 @@ enum class ReplicaState : std::uint8_t {
 struct Provenance {
   ReplicaState state = ReplicaState::outdated;
   MesosLeader leader = {};  // the master that the replica's publisher observes
+  /// As a publisher, the node publishes a saved agent only when the master lists it. Releases
+  /// before 0.8.0 publish all saved agents.
+  bool withholds_saved_agents = false;
   friend bool operator==(const Provenance&, const Provenance&) = default;
 };
 

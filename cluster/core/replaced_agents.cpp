@@ -12,11 +12,11 @@ std::optional<Endpoint> api_endpoint(const Agent& agent) {
 
 }  // namespace
 
-std::set<AgentId> replaced_agents(const Table& table, std::span<const Agent* const> current,
+std::set<AgentId> replaced_agents(const Table& table, std::span<const Agent> current,
                                   const std::function<bool(const AgentId&)>& is_in_doubt) {
   std::set<Endpoint> taken;
-  for (const Agent* const agent : current) {
-    if (const auto endpoint = api_endpoint(*agent)) taken.insert(*endpoint);
+  for (const Agent& agent : current) {
+    if (const auto endpoint = api_endpoint(agent)) taken.insert(*endpoint);
   }
   std::set<AgentId> replaced;
   if (taken.empty()) return replaced;

@@ -30,7 +30,6 @@ class ReportedAgents {
 
   /// Takes replicated records of any kind.
   void receive(std::span<const RecordWrite> writes, TimePoint now);
-  bool is_marked(const AgentId& agent) const { return marked_.contains(agent); }
   /// On a follower, returns the deletions of the tasks that have ended.
   std::vector<RecordWrite> take_ended(const Table& table, TimePoint now);
   std::optional<TimePoint> next_deadline() const;

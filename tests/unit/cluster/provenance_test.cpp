@@ -92,7 +92,8 @@ TEST_CASE("a provenance survives its text form, and any damaged text is handled"
     MUSTER_SHOW_SEED(seed);
     Rng rng{seed};
     const MesosLeader leader{std::string(rng.below(200), 'M'), std::string(rng.below(200), ' ')};
-    const Provenance provenance{static_cast<ReplicaState>(rng.below(3)), sanitized(leader)};
+    const Provenance provenance{static_cast<ReplicaState>(rng.below(3)), sanitized(leader),
+                                rng.chance(50)};
     std::string text = to_string(provenance);
     CHECK(text.size() <= 128);
     CHECK(parse_provenance(text) == provenance);

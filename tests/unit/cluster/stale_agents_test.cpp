@@ -3,7 +3,7 @@
 
 #include <doctest/doctest.h>
 
-#include "cluster/core/cluster.hpp"
+#include "cluster/core/participant.hpp"
 #include "tests/unit/cluster/samples.hpp"
 
 // Agents and local reports from a saved state, after Mesos has moved on.
@@ -55,6 +55,14 @@ struct Replica {
   void receive(const std::vector<RecordWrite>& writes) {
     cluster.replicate(writes, now);
     run(100ms);
+  }
+  void meet_observer(const Provenance& provenance) {
+    Member observer;
+    observer.id = NodeId{"observer"};
+    observer.metadata = {{std::string{kReplicaKey}, to_string(provenance)}};
+    Participant participant{cluster, NodeId{"self"}, "no", false, {}, now};
+    participant.decide({&observer, 1}, false, 0, now);
+    cluster.set_ignores_published(false);
   }
   void run(Duration time) {
     for (const TimePoint end = now + time; now < end; now += 50ms) cluster.on_timer(now, kWall);
@@ -150,29 +158,22 @@ TEST_CASE("the publisher removes a missing agent when another has its address an
   CHECK(follower.serves("old") == !is_replaced);
 }
 
-TEST_CASE("a follower removes a saved agent when the master lists its successor") {
+TEST_CASE("a follower removes a saved agent when its successor is published") {
   const Task old = make_task("old", "former");
   Replica follower{snapshot_of({kFormer}, {old})};
+  follower.meet_observer({.withholds_saved_agents = true});
   follower.receive(local_report(kFormer, {old}));
   REQUIRE(follower.serves("old"));
-  Observation snapshot = snapshot_of({kSuccessor}, {make_task("new", "successor")});
-  SUBCASE("the master has recovered") {}
-  SUBCASE("the master waits for other agents") {
-    snapshot.recovering = true;
-  }
-  follower.receive(Replica{}.publish(snapshot));
+  follower.receive(Replica{}.publish(while_recovering(snapshot_of({kOther}, {}))));
+  CHECK(follower.serves("old"));
+  follower.receive(Replica{}.publish(while_recovering(snapshot_of({kSuccessor}, {}))));
   CHECK_FALSE(follower.serves("old"));
-  CHECK(follower.serves("new"));
 }
 
 TEST_CASE("a follower keeps its agent if a publisher of 0.7.0 publishes the predecessor") {
   Replica follower{snapshot_of({kSuccessor}, {make_task("new", "successor")})};
-  std::vector<RecordWrite> writes{{shard_of(kFormer), record_key(kFormer.id), *encode(kFormer)}};
-  SUBCASE("while the master recovers") {}
-  SUBCASE("in a complete state whose other agent has not arrived yet") {
-    writes.push_back({{ShardKind::masters, {}}, complete_key(), *encode(CompleteRecord{2, 0})});
-  }
-  follower.receive(writes);
+  follower.meet_observer(*parse_provenance("provisional leader 10.0.0.100:5050"));
+  follower.receive({{shard_of(kFormer), record_key(kFormer.id), *encode(kFormer)}});
   follower.run(1min);
   CHECK(follower.serves("new"));
 }
