@@ -108,7 +108,8 @@ std::unique_ptr<Editor> Cluster::make_editor() {
 /// registers with a new ID.
 std::shared_ptr<const Agent> Cluster::outlived(const AgentId& id) const {
   auto agent = table_.agent(id);
-  if (agent == nullptr || !(is_beside(id) || liveness_.lives(*agent))) return nullptr;
+  if (agent == nullptr || !(local_agent_.is_on_this_host(id) || liveness_.lives(*agent)))
+    return nullptr;
   const auto is_successor = [&](const auto& known) {
     const Agent& other = *known.second;
     return other.id != id && other.port == agent->port && !table_.unseen().contains(other.id) &&
@@ -339,10 +340,7 @@ ClusterDelta Cluster::on_timer(TimePoint now, WallTime wall) {
   last_now_ = now;
   liveness_.on_timer(now);
   ClusterDelta delta = table_.set_down(liveness_.down());
-  if (speaker_) {
-    join(delta, write_own(speaker_->on_timer(now, wall)));
-    take_back(now);
-  }
+  join(delta, local_agent_.on_timer(now, wall));
   join(delta, apply(drop_told(now)));
   join(delta, apply(drains_.on_timer(now, leading())));
   std::vector<RecordWrite> writes;
@@ -387,8 +385,7 @@ std::optional<TimePoint> Cluster::next_deadline() const {
   };
   consider(settled_at_);
   consider(drop_at_);
-  if (speaker_) consider(speaker_->next_deadline());
-  consider(take_back_at_);
+  consider(local_agent_.next_deadline());
   if (!busy()) consider(reuse_.next_deadline());
   consider(drains_.next_deadline());
   for (const auto& [agent, drop_at] : drop_told_at_) consider(drop_at);
@@ -487,7 +484,8 @@ ClusterDelta Cluster::finish(ClusterDelta delta) {
 
 /// Followers leave the tasks of failed hosts to the publisher.
 bool Cluster::is_unverified(const TaskKey& key, const TaskRow& row) const {
-  if (row.from_disk || (speaker_ && speaker_->held_tasks().holds(key))) return true;
+  const Speaker* const speaker = local_agent_.speaker();
+  if (row.from_disk || (speaker && speaker->held_tasks().holds(key))) return true;
   if ((!row.is_local() && !table_.is_confirmed(row)) || is_unreported(table_, row)) return true;
   if (!leading()) return false;
   // A local report stays as it was when its agent vanished, if the daemon stopped too.
@@ -504,10 +502,11 @@ bool Cluster::is_speaker_down(const AgentId& agent) const {
 }
 
 void Cluster::watch_endpoints(const ClusterDelta& delta) {
+  const Speaker* const speaker = local_agent_.speaker();
   std::uint64_t begun = 0;
   bool any = !table_.all_confirmed() || table_.from_disk() > 0;
-  for (const HoldDown<TaskKey>* const held : {leading() ? &editor_->held_tasks() : nullptr,
-                                              speaker_ ? &speaker_->held_tasks() : nullptr}) {
+  for (const HoldDown<TaskKey>* const held :
+       {leading() ? &editor_->held_tasks() : nullptr, speaker ? &speaker->held_tasks() : nullptr}) {
     begun += held != nullptr ? held->holds_begun() : 0;
     any = any || (held != nullptr && held->size() > 0);
   }
@@ -541,8 +540,8 @@ ClusterDelta Cluster::end_tasks(const std::set<TaskKey>& keys) {
   Observation reported;
   for (const TaskKey& key : keys) {
     const TaskRow& row = table_.rows().at(key);
-    if (row.is_local() && is_own(row.shard_of(*row.value))) {
-      speaker_->end_task(key, own);
+    if (row.is_local() && local_agent_.owns(row.shard_of(*row.value))) {
+      local_agent_.speaker()->end_task(key, own);
     } else if (row.is_local() ? row.from_disk
                               : !table_.is_confirmed(row) || is_unreported(table_, row)) {
       local.push_back({row.shard_of(*row.value), record_key(key), std::nullopt});
@@ -557,7 +556,7 @@ ClusterDelta Cluster::end_tasks(const std::set<TaskKey>& keys) {
   append(published, terminations_.observe(reported));
   ClusterDelta delta = apply(local);
   join(delta, apply(published));
-  join(delta, write_own(std::move(own)));
+  join(delta, local_agent_.write(std::move(own)));
   if (options_.replicated) append(writes_, std::move(published));
   return delta;
 }
@@ -619,12 +618,12 @@ Cluster::Status Cluster::status(TimePoint) const {
   status.observed = observed_;
   status.waiting_tasks = table_.waiting();
   status.speakers = table_.speakers().size();
-  if (speaker_) {
-    status.own_agent = speaker_->agent();
-    status.own_tasks = speaker_->tasks();
-    status.own_held = speaker_->held();
-    status.held_tasks = speaker_->held();
-    status.held_since = speaker_->held_since();
+  if (const Speaker* const speaker = local_agent_.speaker()) {
+    status.own_agent = speaker->agent();
+    status.own_tasks = speaker->tasks();
+    status.own_held = speaker->held();
+    status.held_tasks = speaker->held();
+    status.held_since = speaker->held_since();
   }
   if (!leading()) return status;
   status.recovering = editor_->recovering();
@@ -640,7 +639,7 @@ std::vector<Problem> Cluster::take_problems() {
   std::vector<Problem> all = std::exchange(problems_, {});
   append(all, table_.take_problems());
   if (leading()) append(all, editor_->take_problems());
-  if (speaker_) append(all, speaker_->take_problems());
+  if (Speaker* const speaker = local_agent_.speaker()) append(all, speaker->take_problems());
   return all;
 }
 
@@ -665,7 +664,7 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
   }
   claims_.receive(writes);
   reported_.receive(writes, now);
-  set_own_right(writes);
+  local_agent_.correct(writes);
   const auto is_local = [](const RecordWrite& write) {
     return write.shard.kind == ShardKind::agent_tasks;
   };
@@ -685,7 +684,7 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
   if (std::ranges::any_of(writes, is_local) || std::ranges::any_of(writes, is_drain) ||
       std::ranges::any_of(writes, is_premature)) {
     for (const RecordWrite& write : writes) {
-      if (is_own(write.shard) || is_drain(write) || is_premature(write)) continue;
+      if (local_agent_.owns(write.shard) || is_drain(write) || is_premature(write)) continue;
       (is_local(write) ? of_agents : rest).push_back(write);
     }
     others = rest;
@@ -804,7 +803,7 @@ ClusterDelta Cluster::follow_up(std::span<const RecordWrite> writes, const Clust
     terminations_.confirm(writes);
     succession_.note(delta, detects_new_tasks());
   }
-  return resign_if_spoke(writes);
+  return local_agent_.resign_if_reported(writes);
 }
 
 /// What is seen of told tasks uses VIPs and weighs; who publishes has to know.
@@ -844,142 +843,18 @@ bool Cluster::take_wants_snapshot(TimePoint now) {
 // ---- the agent beside this node --------------------------------------------------------------
 
 ClusterDelta Cluster::observe_agent(const Observation& observation, TimePoint now, WallTime wall) {
-  MUSTER_ASSERT(observation.snapshot && observation.agents.size() == 1);
   last_now_ = now;
-  silent_ = false;
-  ClusterDelta delta;
-  const AgentId& id = observation.agents.front().id;
-  if (speaker_ && speaker_->agent() != id) {
-    // Mesos gives an agent another id when it has lost all: none of its tasks is left.
-    const AgentId former = speaker_->agent();
-    speaker_.reset();
-    take_back_at_.reset();
-    own_foreign_.clear();
-    join(delta, empty_shard(former));
-  }
-  if (!speaker_) {
-    const ShardId shard{ShardKind::agent_tasks, id};
-    std::vector<RecordWrite> known;
-    for (const TaskKey& key : table_.told_by(id)) {
-      known.push_back(table_.read(shard, record_key(key)));
-    }
-    speaker_ = std::make_unique<Speaker>(options_.hold_down, id, self_.str(), known, now, wall);
-    table_.confirm_told(id);
-    if (options_.replicated) own_out_.take.push_back(shard);
-  }
-  join(delta, write_own(speaker_->observe(observation, now, wall)));
+  ClusterDelta delta = local_agent_.observe(observation, now, wall);
   if (leading()) join(delta, loop_back({}));
   return finish(std::move(delta));
 }
 
 ClusterDelta Cluster::agent_silent(TimePoint now) {
-  if (!options_.speaks || silent_) return finish({});
+  if (!local_agent_.expects_response()) return finish({});
   last_now_ = now;
-  silent_ = true;
-  speaker_.reset();
-  take_back_at_.reset();
-  own_foreign_.clear();
-  std::vector<RecordWrite> all;
-  for (const auto& [id, speaker] : table_.speakers()) {
-    all.push_back({{ShardKind::agent_tasks, id}, speaker_key(), std::nullopt});
-  }
-  ClusterDelta delta = resign_if_spoke(all);
+  ClusterDelta delta = local_agent_.on_agent_silent();
   if (leading()) join(delta, loop_back({}));
   return finish(std::move(delta));
-}
-
-ClusterDelta Cluster::write_own(std::vector<RecordWrite> writes) {
-  if (writes.empty()) return {};
-  ClusterDelta delta = apply(writes);
-  if (options_.replicated && !take_back_at_) {
-    for (RecordWrite& write : writes) own_out_.writes.push_back(std::move(write));
-  }
-  return delta;
-}
-
-/// Our own words as they come back, which may be older than our last, or another's in our place.
-void Cluster::set_own_right(std::span<const RecordWrite> writes) {
-  for (const RecordWrite& write : writes) {
-    if (!is_own(write.shard)) continue;
-    RecordWrite own = table_.read(write.shard, write.key);
-    if (own.value == write.value) continue;
-    if (take_back_at_) {
-      own_foreign_.insert(write.key);
-    } else {
-      own_out_.writes.push_back(std::move(own));
-    }
-  }
-}
-
-void Cluster::own_lost(const ShardId& shard, TimePoint now) {
-  if (!is_own(shard)) return;
-  const bool again = taken_back_ && now - *taken_back_ < kTakeBack;
-  take_back_at_ = again ? *taken_back_ + kTakeBack : now;
-}
-
-void Cluster::take_back(TimePoint now) {
-  if (!take_back_at_ || now < *take_back_at_) return;
-  take_back_at_.reset();
-  taken_back_ = now;
-  const ShardId shard = speaker_->shard();
-  own_out_.take.push_back(shard);
-  for (const TaskKey& key : table_.told_by(speaker_->agent())) own_foreign_.insert(record_key(key));
-  own_foreign_.insert(speaker_key());
-  for (const RecordKey& key : std::exchange(own_foreign_, {})) {
-    own_out_.writes.push_back(table_.read(shard, key));
-  }
-}
-
-/// Everything that is told of an agent goes, whoever told it.
-ClusterDelta Cluster::empty_shard(const AgentId& id) {
-  const ShardId shard{ShardKind::agent_tasks, id};
-  std::vector<RecordWrite> writes;
-  for (const TaskKey& key : table_.told_by(id)) {
-    writes.push_back({shard, record_key(key), std::nullopt});
-  }
-  writes.push_back({shard, speaker_key(), std::nullopt});
-  ClusterDelta delta = apply(writes);
-  if (options_.replicated) {
-    own_out_.take.push_back(shard);
-    for (RecordWrite& write : writes) own_out_.writes.push_back(std::move(write));
-    own_out_.leave.push_back(shard);
-  }
-  return delta;
-}
-
-/// A node that leaves its agent to the master, and did not in an earlier life, or before the agent
-/// fell silent. That life's id may be lost, with the disk: then the agent's address tells.
-ClusterDelta Cluster::resign_if_spoke(std::span<const RecordWrite> heard) {
-  if (!silent_ && (options_.speaks || self_.empty())) return {};
-  std::vector<RecordWrite> writes;
-  for (const RecordWrite& write : heard) {
-    if (write.key.kind != RecordKind::speaker && write.key.kind != RecordKind::agent) continue;
-    const AgentId& id = write.shard.agent;
-    const auto speaker = table_.speakers().find(id);
-    if (speaker == table_.speakers().end() || speaker->second.resigned) continue;
-    const std::string& node = speaker->second.node;
-    if (node != self_.str() && !is_beside(id)) continue;
-    const ShardId shard{ShardKind::agent_tasks, id};
-    auto encoded = encode(SpeakerRecord{node, true});
-    if (!encoded) continue;
-    writes.push_back({shard, speaker_key(), std::move(*encoded)});
-  }
-  if (writes.empty()) return {};
-  ClusterDelta delta = apply(writes);
-  if (!options_.replicated) return delta;
-  for (RecordWrite& write : writes) {
-    own_out_.take.push_back(write.shard);
-    own_out_.leave.push_back(write.shard);
-    own_out_.writes.push_back(std::move(write));
-  }
-  return delta;
-}
-
-bool Cluster::is_beside(const AgentId& id) const {
-  const auto agent = table_.agent(id);
-  if (!agent_at_ || agent == nullptr) return false;
-  const auto& addresses = agent->addresses;
-  return std::find(addresses.begin(), addresses.end(), agent_at_->address) != addresses.end();
 }
 
 // ---- other agents ----------------------------------------------------------------------------
@@ -1024,7 +899,7 @@ ClusterDelta Cluster::bury_abandoned(TimePoint now) {
       next_burial_ = now;
       break;
     }
-    if (speaker_ && id == speaker_->agent()) continue;
+    if (local_agent_.owns({ShardKind::agent_tasks, id})) continue;
     if (table_.agents().contains(id)) {
       abandoned_.erase(id);
     } else if (observed_ && now - abandoned_.try_emplace(id, now).first->second >= kAbandoned) {
@@ -1046,7 +921,7 @@ ClusterDelta Cluster::bury_abandoned(TimePoint now) {
   ClusterDelta delta;
   for (const AgentId& id : over) {
     abandoned_.erase(id);
-    join(delta, empty_shard(id));
+    join(delta, local_agent_.delete_report(id));
   }
   std::erase_if(abandoned_,
                 [&](const auto& one) { return !table_.speakers().contains(one.first); });
