@@ -143,8 +143,7 @@ void Cluster::lead(bool after_gap) {
   claims_.set_collecting(false);
   claims_.take_outgoing();  // discarded: this node publishes them itself
   observed_ = false;
-  abandoned_.clear();
-  resigned_.clear();
+  remote_agents_.begin_term();
   next_burial_.reset();
   terminations_.clear();
 }
@@ -272,10 +271,7 @@ std::vector<RecordWrite> Cluster::adopt_slice(std::size_t records, TimePoint now
     }
     for (const auto& [at, one] : table_.masters()) take({ShardKind::masters, {}}, record_key(at));
     for (const auto& [name, one] : table_.vips()) take({ShardKind::vips, {}}, record_key(name));
-    for (const auto& [id, speaker] : table_.speakers()) {
-      editor_->set_speaker(id, !speaker.resigned, now);
-      if (speaker.resigned) resigned_.try_emplace(id);
-    }
+    remote_agents_.adopt(*editor_, now);
     next_burial_ = now + Editor::kHandOver;
   }
   auto task = adoption_->from ? table_.rows().lower_bound(*adoption_->from) : table_.rows().begin();
@@ -322,9 +318,7 @@ void Cluster::start(std::shared_ptr<Observation> observation, TimePoint now) {
   last_now_ = now;
   in_work_ = std::move(observation);
   snapshot_in_work_ = snapshot_in_work_ || in_work_->snapshot;
-  if (in_work_->snapshot) {
-    for (auto& [id, resigned] : resigned_) resigned.in_work = true;
-  }
+  if (in_work_->snapshot) remote_agents_.on_snapshot_started();
   succession_.begin(*in_work_);
   if (options_.on_observation) options_.on_observation(*in_work_);
   editor_->begin(in_work_.get(), now, &in_work_->tasks);
@@ -341,7 +335,7 @@ ClusterDelta Cluster::on_timer(TimePoint now, WallTime wall) {
   liveness_.on_timer(now);
   ClusterDelta delta = table_.set_down(liveness_.down());
   join(delta, local_agent_.on_timer(now, wall));
-  join(delta, apply(drop_told(now)));
+  join(delta, apply(remote_agents_.take_unconfirmed(now)));
   join(delta, apply(drains_.on_timer(now, leading())));
   std::vector<RecordWrite> writes;
   if (leading()) {
@@ -388,7 +382,7 @@ std::optional<TimePoint> Cluster::next_deadline() const {
   consider(local_agent_.next_deadline());
   if (!busy()) consider(reuse_.next_deadline());
   consider(drains_.next_deadline());
-  for (const auto& [agent, drop_at] : drop_told_at_) consider(drop_at);
+  consider(remote_agents_.next_deadline());
   consider(leading() ? next_burial_ : reported_.next_deadline());
   if (wants_snapshot_) consider(asked_anew_ ? *asked_anew_ + kAskAnew : last_now_);
   if (may_drop_tasks() && !drop_at_) consider(last_now_);
@@ -404,11 +398,7 @@ ClusterDelta Cluster::loop_back(std::vector<RecordWrite> writes) {
   if (leading()) said = editor_->take_said();
   if (leading() && !adoption_ && !editor_->busy()) {
     observed_ = observed_ || snapshot_in_work_;
-    if (std::exchange(snapshot_in_work_, false)) {
-      for (auto& [id, resigned] : resigned_) {
-        if (resigned.in_work && !resigned.taken) resigned.taken = last_now_;
-      }
-    }
+    if (std::exchange(snapshot_in_work_, false)) remote_agents_.on_snapshot_finished(last_now_);
     if (editor_->take_lost_sight()) wants_snapshot_ = true;
     done = std::exchange(in_work_, nullptr);
     // A snapshot taken while the master recovers lacks what has not come back: not yet complete.
@@ -689,7 +679,8 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
     }
     others = rest;
   }
-  ClusterDelta delta = hear_agents(of_agents);
+  ClusterDelta delta = apply(of_agents);
+  remote_agents_.on_received(of_agents, now);
   join(delta, apply(drains_.receive(writes, now)));
   if (!leading()) {
     claims_.collect(others);
@@ -798,7 +789,9 @@ ClusterDelta Cluster::apply(std::span<const RecordWrite> writes, Table::Source s
 /// What follows from writes that have just changed the view by `delta`.
 ClusterDelta Cluster::follow_up(std::span<const RecordWrite> writes, const ClusterDelta& delta) {
   if (leading()) {
-    note_speakers(writes);
+    const RemoteAgentShards::Work work = remote_agents_.on_applied(writes, *editor_, last_now_);
+    wants_snapshot_ = wants_snapshot_ || work.needs_snapshot;
+    if (work.needs_review && !next_burial_) next_burial_ = last_now_ + Editor::kHandOver;
     tell_publisher(delta);
     terminations_.confirm(writes);
     succession_.note(delta, detects_new_tasks());
@@ -813,23 +806,6 @@ void Cluster::tell_publisher(const ClusterDelta& delta) {
     const bool is = change.after && change.after->told;
     if (!was && !is) continue;
     editor_->told(key_of(is ? *change.after : *change.before), is ? change.after.get() : nullptr);
-  }
-}
-
-void Cluster::note_speakers(std::span<const RecordWrite> writes) {
-  for (const RecordWrite& write : writes) {
-    if (write.key.kind != RecordKind::speaker) continue;
-    const AgentId& id = write.shard.agent;
-    const auto speaker = table_.speakers().find(id);
-    const bool there = speaker != table_.speakers().end();
-    editor_->set_speaker(id, there && !speaker->second.resigned, last_now_);
-    if (!there || !speaker->second.resigned) {
-      // Its tasks are to be had from the master again, and only a snapshot names them.
-      if (resigned_.erase(id) == 0 && !there) wants_snapshot_ = true;
-    } else if (resigned_.try_emplace(id).second) {
-      wants_snapshot_ = true;
-      if (!next_burial_) next_burial_ = last_now_ + Editor::kHandOver;
-    }
   }
 }
 
@@ -859,28 +835,6 @@ ClusterDelta Cluster::agent_silent(TimePoint now) {
 
 // ---- other agents ----------------------------------------------------------------------------
 
-ClusterDelta Cluster::hear_agents(std::span<const RecordWrite> writes) {
-  ClusterDelta delta = apply(writes);
-  for (const RecordWrite& write : writes) {
-    const AgentId& agent = write.shard.agent;
-    if (write.key.kind != RecordKind::speaker || !write.value) continue;
-    if (table_.from_disk(agent).empty()) continue;
-    drop_told_at_.try_emplace(agent, last_now_ + kDropUnconfirmed);
-  }
-  return delta;
-}
-
-/// What speakers that were heard have not repeated.
-std::vector<RecordWrite> Cluster::drop_told(TimePoint now) {
-  std::vector<RecordWrite> writes;
-  std::erase_if(drop_told_at_, [&](const auto& due) {
-    if (now < due.second) return false;
-    for (RecordWrite& gone : table_.from_disk(due.first)) writes.push_back(std::move(gone));
-    return true;
-  });
-  return writes;
-}
-
 /// Who publishes has said by now, as far as the master knows, what runs on agents that are silent.
 bool Cluster::may_drop_tasks() const {
   // A master that recovers has not said yet what runs on agents that are silent.
@@ -891,40 +845,12 @@ bool Cluster::may_drop_tasks() const {
 /// Leading: shards that nobody writes any more are emptied, once what they say stands elsewhere or
 /// is nobody's.
 ClusterDelta Cluster::bury_abandoned(TimePoint now) {
-  next_burial_ = now + Editor::kHandOver;
-  constexpr std::size_t kMost = 16;  // at a stretch: a whole fleet may change over at once
-  std::vector<AgentId> over;
-  for (const auto& [id, speaker] : table_.speakers()) {
-    if (over.size() == kMost) {
-      next_burial_ = now;
-      break;
-    }
-    if (local_agent_.owns({ShardKind::agent_tasks, id})) continue;
-    if (table_.agents().contains(id)) {
-      abandoned_.erase(id);
-    } else if (observed_ && now - abandoned_.try_emplace(id, now).first->second >= kAbandoned) {
-      over.push_back(id);
-      continue;
-    }
-    const auto resigned = resigned_.find(id);
-    if (resigned == resigned_.end()) continue;
-    if (table_.unseen().contains(id)) {
-      resigned->second = {};  // the master does not tell what runs there: it has to name it first
-      continue;
-    }
-    if (!resigned->second.taken) {
-      wants_snapshot_ = wants_snapshot_ || !resigned->second.in_work;
-      continue;
-    }
-    if (now - *resigned->second.taken >= Editor::kHandOver) over.push_back(id);
-  }
+  const Speaker* const speaker = local_agent_.speaker();
+  const auto work = remote_agents_.review(speaker ? &speaker->agent() : nullptr, observed_, now);
+  next_burial_ = work.needs_review ? now : now + Editor::kHandOver;
+  wants_snapshot_ = wants_snapshot_ || work.needs_snapshot;
   ClusterDelta delta;
-  for (const AgentId& id : over) {
-    abandoned_.erase(id);
-    join(delta, local_agent_.delete_report(id));
-  }
-  std::erase_if(abandoned_,
-                [&](const auto& one) { return !table_.speakers().contains(one.first); });
+  for (const AgentId& id : work.obsolete) join(delta, local_agent_.delete_report(id));
   return delta;
 }
 

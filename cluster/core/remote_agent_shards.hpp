@@ -1,0 +1,68 @@
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <map>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "base/time.hpp"
+#include "cluster/core/editor.hpp"
+#include "cluster/core/table.hpp"
+
+namespace muster::cluster {
+
+/// Tracks the shards in which nodes report the tasks of their local agents. Every node drops the
+/// saved tasks that a reporter does not confirm. The publisher also finds the obsolete shards.
+class RemoteAgentShards {
+ public:
+  /// Gossip delivers a young shard change by change, so its tasks can arrive after its reporter.
+  static constexpr Duration kConfirmationTime{2'000};
+  /// How long a report is kept after Mesos has forgotten its agent.
+  static constexpr Duration kRetention = std::chrono::hours{1};
+
+  /// What the publisher must do next.
+  struct Work {
+    bool needs_snapshot = false;  // only a snapshot lists the tasks that a reporter has given up
+    bool needs_review = false;
+    std::vector<AgentId> obsolete = {};  // the agents whose reports must be deleted
+  };
+
+  explicit RemoteAgentShards(const Table& table) : table_{table} {}
+
+  /// Takes replicated records that the table already contains.
+  void on_received(std::span<const RecordWrite> writes, TimePoint now);
+  /// Returns the deletions of the saved tasks that their reporter has not confirmed in time.
+  std::vector<RecordWrite> take_unconfirmed(TimePoint now);
+  std::optional<TimePoint> next_deadline() const;
+
+  // Only the publisher calls the other functions.
+
+  /// Forgets the state of an earlier term.
+  void begin_term();
+  /// Passes the known reporters to a new editor.
+  void adopt(Editor& editor, TimePoint now);
+  /// Takes any records that the table already contains.
+  Work on_applied(std::span<const RecordWrite> writes, Editor& editor, TimePoint now);
+  void on_snapshot_started();
+  void on_snapshot_finished(TimePoint now);
+  /// Finds the reports that nobody maintains, and whose tasks are published or unknown to Mesos.
+  /// `own` is the agent that this node reports, or null. `has_snapshot` is true once the master has
+  /// sent one in this term.
+  Work review(const AgentId* own, bool has_snapshot, TimePoint now);
+
+ private:
+  /// The return of an agent's tasks from a reporter that has resigned to the publisher.
+  struct Handover {
+    bool has_snapshot = false;  // one has started since the resignation
+    std::optional<TimePoint> published_at;
+  };
+
+  const Table& table_;
+  std::map<AgentId, TimePoint> confirmation_deadlines_;
+  std::map<AgentId, TimePoint> unknown_since_;  // to Mesos
+  std::map<AgentId, Handover> handovers_;
+};
+
+}  // namespace muster::cluster
