@@ -14,7 +14,7 @@ from testkit import SOURCE, run, wait_until
 from testkit.programs import background
 
 STUBS = ("bin/cmake", "bin/chromium", "deploy/install-deps", "tests/docker/unpack-docker", "tests/lint", "tests/operations/run",
-         "tests/released/build", "tests/without-installation", "tools/build", "tools/compile-alone", "tools/jobs", "tools/run-ctest")
+         "tests/released/build", "tests/sim/run-seeds", "tests/without-installation", "tools/build", "tools/compile-alone", "tools/jobs", "tools/run-ctest")
 CMAKE = 'case "$*" in *"--target deb") mkdir -p build/release; touch build/release/muster_1_amd64.deb; {} ;; esac'
 
 
@@ -72,6 +72,33 @@ def test_hosts_and_hardening_get_the_package_of_the_readme(project):
 def test_errors_and_warnings_of_the_package_build(project, outcome, strict, status):
     write_stub(project / "bin/cmake", CMAKE.format(outcome))
     assert run("env", f"MUSTER_STRICT={strict}", project / "tests/stage", "hosts").returncode == status
+
+
+def test_new_seeds_change_with_the_commit(project):
+    def first_seed(text):
+        (project / "file").write_text(text)
+        run("git", "-C", project, "add", "file", check=True)
+        run("git", "-C", project, "-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "--allow-empty", "-m", text, check=True)
+        return re.search(r"first (\d+)", run(project / "tests/stage", "new_seeds", check=True).stdout)[1]
+
+    write_stub(project / "tests/sim/run-seeds", 'echo "first $2"')
+    run("git", "init", project, check=True)
+    assert first_seed("one") == first_seed("one") != first_seed("two")
+
+
+@pytest.mark.parametrize("script, status, output", [
+    ('seq $((MUSTER_SIM_FIRST + 1)) $((MUSTER_SIM_FIRST + MUSTER_SIM_SEEDS)) >>seeds', 0, "5 seeds passed"),
+    ('echo "  logged: replay with MUSTER_SEED=104"; exit 1', 1, "tools/build release sim && MUSTER_SEED=104 build/release/tests/sim"),
+    ("exec sleep 60", 1, "MUSTER_SIM_FIRST=100 MUSTER_SIM_SEEDS=3 build/release/tests/sim")])
+def test_seeds_are_split_and_a_failure_names_its_command(project, script, status, output):
+    shutil.copy(SOURCE / "tests/sim/run-seeds", project / "tests/sim/run-seeds")
+    write_stub(project / "bin/nproc", "echo 2")
+    write_stub(project / "build/release/tests/sim", script)
+    done = run(project / "tests/sim/run-seeds", "sim", "100", "5", "1" if "sleep" in script else "60")
+    assert done.returncode == status
+    assert output in done.stdout
+    if status == 0:
+        assert sorted(map(int, (project / "seeds").read_text().split())) == [101, 102, 103, 104, 105]
 
 
 def resume(project, *variables):
