@@ -65,7 +65,8 @@ Steps Participant::decide(std::span<const Member> members, bool reach, unsigned 
     yield(now, steps);
   }
   std::vector<Member> peers = without_foreign(members);
-  cluster_.set_published_agents_are_current(std::ranges::none_of(peers, may_publish_saved_agents));
+  cluster_.set_published_agents_are_current(
+      std::ranges::none_of(members, may_publish_saved_agents));
   const ReplicaState before = standing_.state();
   const Standing::Self self{cluster_.leading(), reach, cluster_.is_verified(), silent_peers};
   if (standing_.update(peers, self, now)) yield(now, steps);
