@@ -88,7 +88,8 @@ def test_new_seeds_change_with_the_commit(project):
 
 @pytest.mark.parametrize("script, status, output", [
     ('seq $((MUSTER_SIM_FIRST + 1)) $((MUSTER_SIM_FIRST + MUSTER_SIM_SEEDS)) >>seeds', 0, "5 seeds passed"),
-    ('echo "  logged: replay with MUSTER_SEED=104"; exit 1', 1, "tools/build release sim && MUSTER_SEED=104 build/release/tests/sim"),
+    ('echo MESSAGE MUSTER_SEED=101; echo ERROR; echo "  logged: replay with MUSTER_SEED=104"; exit 1', 1,
+     "tools/build release sim && MUSTER_SEED=104 build/release/tests/sim"),
     ("exec sleep 60", 1, "MUSTER_SIM_FIRST=100 MUSTER_SIM_SEEDS=3 build/release/tests/sim")])
 def test_seeds_are_split_and_a_failure_names_its_command(project, script, status, output):
     shutil.copy(SOURCE / "tests/sim/run-seeds", project / "tests/sim/run-seeds")
