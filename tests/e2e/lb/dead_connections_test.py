@@ -41,7 +41,13 @@ class Service:
     def announce(self, task):
         port = mesos.port(80, f"{self.vips[0]}:80", f"[{self.vips[1]}]:80")
         self.scene.announce(task, discovery={"visibility": "FRAMEWORK", "name": self.name, "ports": {"ports": [port]}}, **self.fields)
-        wait_until(lambda: self.is_listed(task) and all(connect_tcp(self.scene.node, vip, 80) == ALLOWED for vip in self.vips), f"the VIPs of {self.name} work")
+        wait_until(lambda: self.is_listed(task) and self.vips_work(), f"the VIPs of {self.name} work")
+
+    def vips_work(self):
+        try:
+            return all(connect_tcp(self.scene.node, vip, 80) == ALLOWED for vip in self.vips)
+        except ConnectionAbortedError:  # the attempt went to a superseded task before the kernel was updated
+            return False
 
     def is_listed(self, task):
         return any(one["id"] == task.task_id for one in self.scene.node.get("/v1/tasks"))
