@@ -99,11 +99,20 @@ void Succession::begin(const Observation& observation) {
     if (instance == nullptr) continue;
     instance->reported_in = 0;
     instance->lost = lost;
+    if (gone.reason == GoneReason::terminal && instance->record.single) {
+      if (terminated_.size() == kMaxTerminated) terminated_.pop_front();
+      terminated_.push_back(gone.key);
+    }
   }
+}
+
+bool Succession::has_terminated(const TaskKey& key) const {
+  return std::ranges::find(terminated_, key) != terminated_.end();
 }
 
 void Succession::report(const Task& task, bool is_new) {
   if (!task.single && (app_of_.empty() || !tracks(key_of(task)))) return;
+  std::erase(terminated_, key_of(task));  // some schedulers reuse an ID
   Instance& instance = track(task);
   const bool launching = task.state == TaskState::staging || task.state == TaskState::starting;
   // Some schedulers reuse a task ID, and the new task must not inherit the record of the old one.

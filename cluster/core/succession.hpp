@@ -18,6 +18,7 @@
 #include <compare>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <set>
 #include <string>
@@ -43,6 +44,10 @@ class Succession {
   void adopt(const TaskKey& key);
   bool tracks(const TaskKey& key) const { return app_of_.contains(key); }
 
+  /// Returns true if Mesos has reported to this publisher that a task with MUSTER_SINGLE has
+  /// terminated. A task that the master has lost or omits may still run.
+  bool has_terminated(const TaskKey& key) const;
+
   /// Starts an observation. Call report() for each of its tasks afterwards.
   void begin(const Observation& observation);
   /// `is_new` means that the task was launched since the previous snapshot.
@@ -58,6 +63,9 @@ class Succession {
   std::vector<RecordWrite> reconcile(const HoldDown<TaskKey>& held, bool settled);
 
  private:
+  /// Other nodes ask about a termination within a second.
+  static constexpr std::size_t kMaxTerminated = 100;
+
   struct AppKey {
     FrameworkId framework;
     std::string app_id;
@@ -93,6 +101,7 @@ class Succession {
   std::set<AppKey> changed_;
   std::set<AppKey> unsettled_;  // to reconcile again after the observation
   std::vector<RecordWrite> writes_;
+  std::deque<TaskKey> terminated_;    // see has_terminated(); the oldest first
   std::uint32_t snapshot_ = 1;        // counts snapshots
   std::uint64_t launches_ = 0;        // counts the launches of tasks with MUSTER_SINGLE
   std::uint64_t snapshot_order_ = 0;  // the launch_order of the new tasks in the latest snapshot

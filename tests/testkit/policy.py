@@ -95,6 +95,13 @@ class TaskMaster(StreamingMaster):
         with self._lock:
             self._publish_status({**self._tasks.pop(task_id)["statuses"][0], "state": state, "timestamp": 2.0})
 
+    def omit_task(self, task_id: str) -> None:
+        """Sends a new snapshot without the task, and no status update."""
+        with self._lock:
+            del self._tasks[task_id]
+            for events in self.subscribers:
+                events.put(subscribed(list(self._tasks.values()), self._agent_addresses))
+
     def _publish_status(self, status: Json) -> None:
         self.publish({"type": "TASK_UPDATED", "task_updated": {"framework_id": value(FRAMEWORK_ID), "status": status, "state": status["state"]}})
 

@@ -238,6 +238,17 @@ def test_waiting_clients_of_a_muster_single_task_are_reset(scene):
     assert exited.broken() == []
 
 
+def test_muster_single_task_that_the_master_only_omits_keeps_its_connections(scene):
+    """As after a change of the master's permissions. Mesos has not ended the task, and nothing replaces it."""
+    omitted, witness = Service(scene, "omitted", **SINGLE), Service(scene, "failed", ["host"], **SINGLE)
+    time.sleep(2)  # the daemon refreshes its list of labeled tasks every second
+    scene.master.omit_task(omitted.task.task_id)
+    wait_until(lambda: not omitted.is_listed(omitted.task), "the task leaves the view")
+    witness.end()
+    witness.wait_for_resets()
+    assert omitted.broken() == []
+
+
 def test_client_can_reconnect_from_the_same_port(scene):
     service = Service(scene, "fixed-port", [])
     old = service.connect("overlay", service.vips[0], source_port=900)
