@@ -22,6 +22,7 @@ LeaderChoice::LeaderChoice(NodeId self, LeaderOptions options, TimePoint now)
       seeds_{std::move(options.seeds)},
       check_{options.has_masters, options.random_seed},
       expects_seeds_{options.has_seed_names || !seeds_.empty()},
+      started_at_{now},
       published_at_{now} {}
 
 LeaderChoice::Change LeaderChoice::update(std::span<const Member> members, bool feeds,
@@ -156,8 +157,9 @@ bool LeaderChoice::trusts(const Peer& publisher, const Survey& live, TimePoint n
   const bool has_seed = live.seeds.contains(publisher.leader.id);
   if (!has_seed && !live.seeds.empty()) return false;
   const auto outage = now - published_at_;
-  // A stranger that published at the same time as this node's publisher is not its successor.
-  const bool is_rival = expects_seeds_ && !has_seed && publisher.named_at < published_at_;
+  // A starting node cannot tell for how long a stranger has published alongside its own publisher.
+  const bool is_rival = expects_seeds_ && !has_seed &&
+                        publisher.named_at < std::min(published_at_, started_at_ + kConflictDelay);
   if (is_rival || publisher.history == History::conflicted) {
     return !live.has_observer && outage >= kObserverAbsence;
   }

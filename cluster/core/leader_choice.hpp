@@ -102,8 +102,9 @@ class LeaderChoice {
   LeaderState state_ = LeaderState::confirmed;
   bool expects_seeds_;          // `gossip.join` is not empty, although seeds_ may still be
   bool has_publisher_ = false;  // of leader_; it may be this node
-  TimePoint published_at_;      // when leader_ last had a publisher, or the start
-  TimePoint elections_from_{};  // see is_pending()
+  TimePoint started_at_;
+  TimePoint published_at_;                   // when leader_ last had a publisher, or the start
+  TimePoint elections_from_{};               // see is_pending()
   std::optional<TimePoint> disputed_since_;  // the masters contradict leader_
   std::map<NodeId, Peer> peers_;
   std::map<std::string, MesosLeader> conflicts_;

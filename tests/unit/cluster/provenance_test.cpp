@@ -273,6 +273,14 @@ TEST_CASE("a stranger that published beside a node's own publisher is not its su
     node.run(2s);
     CHECK(node.choice.leader() == kStaging);
   }
+  SUBCASE("it began to publish just before, long after this node's start") {
+    node.run(1min);
+    node.members.push_back(publisher("10.0.0.2", kSuccessor));
+    node.run(1s);
+    node.members.front().status = MemberStatus::host_down;
+    node.run(LeaderCheck::kPatience + 100ms);
+    CHECK(node.choice.leader() == kSuccessor);
+  }
   SUBCASE("it published afterwards") {
     node.members.front().status = MemberStatus::host_down;
     node.members.push_back(publisher("10.0.0.2", kSuccessor));
