@@ -27,7 +27,7 @@ function(muster_upgrade_test name file)
 endfunction()
 muster_upgrade_test("released: a VIP with 65 backends keeps its connections during an upgrade and a rollback" e2e/lb/lb_rollback_test.py)
 muster_upgrade_test("released: an upgrade and a rollback replace the kernel rules under traffic" released/rules_test.py)
-muster_pytest("released: a mixed cluster converges" released/mixed_cluster_test.py SELECT ${last_release})
+muster_pytest("released: a mixed cluster converges" released/mixed_cluster_test.py SELECT ${last_release} LABELS e2e extended)
 muster_pytest("released: a mixed cluster converges (old releases)" released/mixed_cluster_test.py SELECT "not ${last_release}"
   LABELS e2e long TIMEOUT 600)
 muster_pytest("released: no request through the ingress fails during an upgrade from 0.2.0" e2e/edge/edge_haproxy_test.py SELECT "upgrade"
