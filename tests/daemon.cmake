@@ -17,7 +17,7 @@ muster_test(daemon_test LABEL unit
     unit/daemon/policy_history_test.cpp unit/daemon/task_policy_test.cpp unit/daemon/gossip_wait_test.cpp
     unit/daemon/app_health_test.cpp unit/daemon/app_metrics_test.cpp unit/daemon/calls_test.cpp unit/daemon/diagnosis_test.cpp
     unit/daemon/listings_test.cpp unit/daemon/vip_feed_test.cpp
-    unit/daemon/limits_page_test.cpp
+    unit/daemon/limits_page_test.cpp unit/daemon/client_waker_test.cpp
   DEPENDS muster::daemon muster_test_netns muster::cli muster::lb::io muster::marathon::io muster::mesos::io muster::metrics)
 muster_test(daemon_queries_test LABEL unit
   SOURCES unit/daemon/app_directory_test.cpp unit/daemon/connection_sums_test.cpp unit/daemon/failed_checks_test.cpp

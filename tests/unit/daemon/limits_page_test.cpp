@@ -33,6 +33,7 @@
 #include "gossip/core/shard_types.hpp"
 #include "gossip/core/types.hpp"
 #include "lb/core/calls.hpp"
+#include "lb/core/departed_tasks.hpp"
 #include "lb/core/forward.hpp"
 #include "lb/core/netns_choice.hpp"
 #include "lb/core/outliers.hpp"
@@ -93,6 +94,10 @@ constexpr Line kLines[] = {
      lb::nft::kMaxCountedElements, 0, "least_connections: a full set drops no connection"},
     {"Backends per VIP", lb::VipTable::kMaxBackends, 0,
      "where there are more backends than a VIP can have, those that serve come first"},
+    {"Ended tasks with open connections, per node", lb::DepartedTasks::kMaxTasks, 0,
+     "departed tasks: their number, their attempts and their lifetime are limited"},
+    {"Queued resets of containers' connections, per node", 100'000, 0,
+     "resets above the queue's limit are counted as errors"},
     {"Nodes that declare static VIPs", cluster::External::kMaxNodes, 0,
      "static VIPs from nodes above the limit are ignored"},
     {"DNS names", 4'000'000, 330'000,
