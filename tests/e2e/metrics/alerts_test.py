@@ -60,7 +60,7 @@ class MonitoredCluster(Cluster):
         self.health_file.touch()
         self.upstream_file.touch()
         upstreams = json.dumps([f"10.66.0.1:{port}" for port in UPSTREAM_PORTS])
-        super().__init__([checked_app("/web", max_failures=3), checked_app("/frail", f"--health-file {self.health_file}", max_failures=0)],
+        super().__init__([checked_app("/web", max_failures=3), checked_app("/frail", f"--health-file {self.health_file}", max_failures=1_000_000)],
                          nodes=NODE_COUNT, config=f'{METRICS_CONFIG}[dns]\nupstreams = {upstreams}\n', start_timeout=150)
 
     def spawn(self, *command):
