@@ -65,6 +65,20 @@ bool deletes_unconfirmed_task(const Table& table, const RecordWrite& write) {
   return row != table.rows().end() && !row->second.is_local() && !table.is_confirmed(row->second);
 }
 
+/// Returns true if the write would lift an unconfirmed termination, and so show a local report
+/// again.
+bool lifts_unconfirmed_termination(const Table& table, const RecordWrite& write) {
+  const auto key = write.shard.kind == ShardKind::agent ? parse_task_key(write.key) : std::nullopt;
+  const auto row = key ? table.rows().find(*key) : table.rows().end();
+  if (row == table.rows().end() || !row->second.is_local() || table.is_confirmed(row->second))
+    return false;
+  const auto* const published = row->second.publisher_record();
+  if (published == nullptr || !published->has_ended()) return false;
+  if (!write.value) return true;
+  const auto task = decode_task(write.shard, write.key, *write.value);
+  return task && !is_terminal(task->state);
+}
+
 /// Returns the deletions of termination records that are due. Call it once per Editor::kHandOver.
 ///
 /// A node that receives such a deletion before the speaker's own would revive the task. The
@@ -665,11 +679,13 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
   std::vector<RecordWrite> rest;
   std::span<const RecordWrite> others =
       writes;  // copied only where speakers or drains are among them
-  // After a merge, the task may be in a speaker's shard that is yet to arrive. Otherwise it is
-  // dropped with the other unconfirmed records.
-  const bool is_merging = options_.speaks && !leading() && !table_.all_confirmed();
+  // After a merge, the speaker's shard that adds or ends the task may be yet to arrive. This node's
+  // record is later dropped with the other unconfirmed ones.
+  const bool is_merging = !leading() && !table_.all_confirmed();
   const auto is_premature = [&](const RecordWrite& write) {
-    return is_merging && deletes_unconfirmed_task(table_, write);
+    if (!is_merging) return false;
+    return (options_.speaks && deletes_unconfirmed_task(table_, write)) ||
+           (!table_.speakers().empty() && lifts_unconfirmed_termination(table_, write));
   };
   if (std::ranges::any_of(writes, is_local) || std::ranges::any_of(writes, is_drain) ||
       std::ranges::any_of(writes, is_premature)) {

@@ -237,4 +237,33 @@ TEST_CASE("a new publisher deletes the record of a task that it removed as a fol
   CHECK(newcomer.serves("old") == is_reported_again);
 }
 
+TEST_CASE("after a merge, a termination hides a stale local report until the state is complete") {
+  const Task old = make_task("old", "former");
+  Task ended = old;
+  ended.state = TaskState::killed;
+  const RecordWrite termination{shard_of(kFormer), record_key(key("old")), *encode(ended)};
+  Replica node;
+  node.receive(Replica{}.publish(snapshot_of({kFormer}, {})));
+  node.receive(local_report(kFormer, {old}));
+  node.receive({termination});
+  REQUIRE_FALSE(node.serves("old"));
+
+  // The other replica arrives change by change, before the reporter's newer shard.
+  node.cluster.unconfirm();
+  node.receive({{termination.shard, termination.key, *encode(old)}});
+  CHECK_FALSE(node.serves("old"));
+  node.receive({{termination.shard, termination.key, std::nullopt}});
+  CHECK_FALSE(node.serves("old"));
+
+  bool is_terminated = false;
+  SUBCASE("the task runs again under its ID") {}
+  SUBCASE("the other replica has the termination too") {
+    is_terminated = true;
+    node.receive({termination});
+  }
+  node.receive(Replica{}.publish(snapshot_of({kFormer}, {})));
+  node.run(Cluster::kDropUnconfirmed + 100ms);
+  CHECK(node.serves("old") == !is_terminated);
+}
+
 TEST_SUITE_END();
