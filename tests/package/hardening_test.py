@@ -43,9 +43,14 @@ def is_static(name):
     return "(NEEDED)" not in elf_headers(name)
 
 
+def build_id(program):
+    return re.search(r"Build ID: (\w+)", run("env", "LC_ALL=C", "readelf", "--notes", program, check=True).stdout)[1]
+
+
 def own_code_calls(name, symbol):
-    """Ignores the libraries in a static program, which Debian has hardened in any case. It needs the program's symbols."""
-    command = (f"{architecture()}-linux-gnu-objdump", "--disassemble", "--no-show-raw-insn", PROGRAMS[name])
+    """Ignores the libraries in a static program, which Debian has hardened in any case. It needs the symbols, which a package lacks."""
+    assert PROGRAMS[name] == BUILD / name or build_id(PROGRAMS[name]) == build_id(BUILD / name)
+    command = (f"{architecture()}-linux-gnu-objdump", "--disassemble", "--no-show-raw-insn", BUILD / name)
     with background(*command, stdout=subprocess.PIPE, text=True) as objdump:
         is_own_function = False
         for line in objdump.stdout:
