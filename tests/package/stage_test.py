@@ -37,13 +37,13 @@ def project(directory, monkeypatch):
     return directory
 
 
-def test_sanitizer_stage_runs(project):
+def test_last_stage_with_background_work_runs(project):
     done = run(project / "tests/stage", "ci", check=True)
-    assert ("asan", "passed") in {tuple(line.split()[:2]) for line in done.stdout.splitlines()}
+    assert ("new_seeds", "passed") in {tuple(line.split()[:2]) for line in done.stdout.splitlines()}
 
 
 @pytest.mark.parametrize("stage, program, arguments", [
-    ("lint", "tests/lint", ""), ("lint", "tools/compile-alone", ""), ("asan", "tools/build", "asan")])
+    ("lint", "tests/lint", ""), ("lint", "tools/compile-alone", ""), ("new_seeds", "tools/build", "release")])
 def test_failure_in_the_background_fails_its_stage(project, stage, program, arguments):
     # Like a compiler warning, the failure does not recur.
     write_stub(project / program, f'[ "$1" != "{arguments}" ] || [ -e failed ] || {{ touch failed; echo the cause; exit 1; }}')
@@ -58,7 +58,7 @@ def test_interrupt_ends_the_background_work(project):
         wait_until((project / "pid").exists, "lint runs")
         os.killpg(stage.pid, signal.SIGINT)
         stage.communicate(timeout=60)  # the background job keeps the pipe open until it ends
-    assert not (project / "build/logs/background/asan.log").exists()
+    assert not (project / "build/logs/background/new_seeds.log").exists()
 
 
 def test_hosts_and_hardening_get_the_package_of_the_readme(project):
