@@ -10,6 +10,8 @@ namespace {
 /// A minority declares the other nodes dead one by one, so it can elect a publisher before it knows
 /// that it is a minority. This exceeds the longest interval between two alerts of a monitor.
 constexpr Duration kMinorityDetection{10'000};
+/// Exceeds the time until a newly monitored peer counts in Self::silent_peers.
+constexpr Duration kSilenceDetection{4'000};
 
 }  // namespace
 
@@ -17,7 +19,8 @@ constexpr Duration kMinorityDetection{10'000};
 struct Standing::Census {
   std::size_t alive = 1;  // these two include this node
   std::size_t known = 1;
-  std::size_t silent;  // see Self::silent_peers
+  std::size_t silent;                     // see Self::silent_peers
+  bool has_several_silent_peers = false;  // see track_silence()
   bool has_established_peer = false;
   // Live publishers that have a master.
   const Member* established = nullptr;
@@ -37,12 +40,15 @@ struct Standing::Census {
       if (state == ReplicaState::provisional) provisional = &member;
     }
   }
-  /// A small minority lacks the votes to declare the others dead. One silent peer is a bad link.
-  bool is_minority() const noexcept { return silent > 1 || alive * 2 <= known + silent * 2; }
+  /// A small minority has too few votes to declare the others dead. One silent peer is a bad link.
+  bool is_minority() const noexcept {
+    return has_several_silent_peers || alive * 2 <= known + silent * 2;
+  }
 };
 
 bool Standing::update(std::span<const Member> members, const Self& self, TimePoint now) {
-  const Census census{members, self_, self.silent_peers};
+  Census census{members, self_, self.silent_peers};
+  census.has_several_silent_peers = track_silence(census, now);
   const bool feeds = self.publishes && self.has_master;
   alone_ = census.alive == 1;
   if (self.publishes) publisher_ = {};
@@ -65,6 +71,18 @@ bool Standing::update(std::span<const Member> members, const Self& self, TimePoi
   check_minority(census, now);
   check_probation(feeds && self.is_verified && !alone_ && !census.is_minority(), now);
   return false;
+}
+
+/// Returns true if several peers are silent, or may be. When silent peers are declared dead, the
+/// node monitors others instead. Their silence counts only after a delay, which this bridges.
+bool Standing::track_silence(const Census& census, TimePoint now) {
+  if (census.silent > 1) {
+    silence_ = Silence{now, census.alive};
+  } else if (silence_) {
+    const bool peers_responded = census.alive >= silence_->alive;
+    if (peers_responded || now - silence_->at >= kSilenceDetection) silence_.reset();
+  }
+  return silence_.has_value();
 }
 
 bool Standing::follow(ReplicaState state, const NodeId& publisher) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstddef>
 #include <optional>
 #include <span>
 #include <utility>
@@ -47,6 +48,13 @@ class Standing {
 
  private:
   struct Census;
+  /// The last update at which several monitored peers were silent.
+  struct Silence {
+    TimePoint at;
+    std::size_t alive;  // the number of members that counted as alive
+  };
+
+  bool track_silence(const Census& census, TimePoint now);
   bool follow(ReplicaState state, const NodeId& publisher);
   void check_minority(const Census& census, TimePoint now);
   void check_probation(bool qualifies, TimePoint now);
@@ -57,6 +65,7 @@ class Standing {
   std::optional<TimePoint> updated_at_;   // when a master last fed this node or its publisher
   std::optional<TimePoint> followed_at_;  // when this node was last established, and had no term
   std::optional<TimePoint> probation_since_;
+  std::optional<Silence> silence_;
   bool alone_ = true;
 };
 

@@ -360,6 +360,36 @@ TEST_CASE("a minority that has lost its publisher is outdated, however late it n
   }
 }
 
+TEST_CASE("a minority remains one while it starts to monitor the successors of dead peers") {
+  std::vector<Member> members{publisher("10.0.0.1", kProduction)};
+  for (int i = 2; i < 12; ++i) {
+    members.push_back(follower("10.0.0." + std::to_string(i), kProduction));
+  }
+  Standing standing{NodeId{"self"}};
+  standing.update(members, {.silent_peers = 4}, kStart);
+  REQUIRE(standing.state() == established);
+  const auto lose_publisher = [&](Duration after) {
+    members[0].status = MemberStatus::host_down;
+    standing.update(members, {}, kStart + after);
+    return standing.state();
+  };
+
+  SUBCASE("the silent peers are declared dead") {
+    members[1].status = members[2].status = MemberStatus::host_down;
+    standing.update(members, {.silent_peers = 1}, kStart + 100ms);
+    CHECK(lose_publisher(3s) == outdated);
+  }
+  SUBCASE("but not if their successors respond") {
+    members[1].status = members[2].status = MemberStatus::host_down;
+    standing.update(members, {}, kStart + 4s);
+    CHECK(lose_publisher(4100ms) == established);
+  }
+  SUBCASE("and not if the silent peers respond again") {
+    standing.update(members, {}, kStart + 100ms);
+    CHECK(lose_publisher(200ms) == established);
+  }
+}
+
 TEST_CASE("an established node follows a provisional publisher if it has no other") {
   std::vector<Member> members{publisher("10.0.0.1", kProduction),
                               publisher("10.0.0.2", kProduction, provisional)};
