@@ -38,7 +38,7 @@ def project(directory, monkeypatch):
 
 
 def test_last_stage_with_background_work_runs(project):
-    done = run(project / "tests/stage", "ci", "new_seeds", check=True)
+    done = run(project / "tests/stage", "ci", check=True)
     assert ("new_seeds", "passed") in {tuple(line.split()[:2]) for line in done.stdout.splitlines()}
 
 
@@ -47,14 +47,14 @@ def test_last_stage_with_background_work_runs(project):
 def test_failure_in_the_background_fails_its_stage(project, stage, program, arguments):
     # Like a compiler warning, the failure does not recur.
     write_stub(project / program, f'[ "$1" != "{arguments}" ] || [ -e failed ] || {{ touch failed; echo the cause; exit 1; }}')
-    done = run(project / "tests/stage", "ci", "new_seeds")
+    done = run(project / "tests/stage", "ci")
     assert (done.returncode, done.stderr.split("tests/stage")[-1].split()) == (1, [stage])
     assert "the cause" in done.stdout
 
 
 def test_interrupt_ends_the_background_work(project):
     write_stub(project / "tests/lint", "echo $$ >pid.new; mv pid.new pid; exec sleep 300")
-    with background("env", "--default-signal=INT", project / "tests/stage", "ci", "new_seeds", stdout=subprocess.PIPE) as stage:
+    with background("env", "--default-signal=INT", project / "tests/stage", "ci", stdout=subprocess.PIPE) as stage:
         wait_until((project / "pid").exists, "lint runs")
         os.killpg(stage.pid, signal.SIGINT)
         stage.communicate(timeout=60)  # the background job keeps the pipe open until it ends
