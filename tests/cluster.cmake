@@ -25,7 +25,7 @@ muster_test(cluster_sim_test LABEL sim
   SOURCES sim/agents_sim_test.cpp sim/churn_sim_test.cpp sim/streamed_master.cpp sim/subnets_sim_test.cpp sim/whole_sim_test.cpp
     sim/provenance_cases_test.cpp sim/whole.cpp
   DEPENDS muster::cluster::core muster::dev::core muster::mesos::core muster_gossip_sim)
-# A small program of its own, because CI also builds it with optimization.
+# A small, separate program, because CI also builds it with optimization.
 muster_test(provenance_sim_test LABEL sim
   SOURCES sim/faulty_mesos.cpp sim/provenance_sim_test.cpp sim/whole.cpp
   DEPENDS muster::cluster::core muster_gossip_sim)

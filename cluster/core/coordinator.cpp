@@ -37,8 +37,8 @@ bool Coordinator::reaches_master() const {
   return session.is_live && !session.hides_tasks;
 }
 
-/// Peers judge records by the sender's tags. The old replica must therefore be gone before the tags
-/// change, and the tags must change before the new replica is published.
+/// Peers filter records by the sender's tags. The old replica must therefore be gone before the
+/// tags change, and the tags must change before the new replica is published.
 void Coordinator::perform(Steps steps) {
   if (steps.stop_publishing) io_.stop_publishing();
   if (steps.leaves_cluster) io_.discard_foreign_shards();

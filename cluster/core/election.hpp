@@ -88,7 +88,7 @@ class Election {
   /// When decide() should be asked again, at the latest.
   std::optional<TimePoint> next_deadline() const noexcept { return again_; }
   Role role() const noexcept { return role_; }
-  /// Returns true if the last decide() would have elected this node, but for kPause.
+  /// Returns true if the last decide() did not elect this node only because of kPause.
   bool is_paused() const noexcept { return is_paused_; }
   /// This node has made room for that reason: to be told of it as kReachKey "no".
   bool in_vain(TimePoint now) const noexcept { return now < in_vain_until_; }

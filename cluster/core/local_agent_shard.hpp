@@ -40,7 +40,7 @@ class LocalAgentShard {
   /// Returns null until the agent has responded, and while it is silent.
   Speaker* speaker() const noexcept { return speaker_.get(); }
   bool owns(const ShardId& shard) const { return speaker_ && shard == speaker_->shard(); }
-  /// Returns true if this node polls the agent, and has not given up on it.
+  /// Returns true if this node polls the agent, and the agent has not timed out.
   bool expects_response() const noexcept { return options_.polls_agent && !is_silent_; }
 
   /// Takes a complete snapshot of the agent.

@@ -24,7 +24,7 @@ class RemoteAgentShards {
 
   /// What the publisher must do next.
   struct Work {
-    bool needs_snapshot = false;  // only a snapshot lists the tasks that a reporter has given up
+    bool needs_snapshot = false;  // only a snapshot lists the tasks of a withdrawn report
     bool needs_review = false;
     std::vector<AgentId> obsolete = {};  // the agents whose reports must be deleted
   };
@@ -47,7 +47,7 @@ class RemoteAgentShards {
   Work on_applied(std::span<const RecordWrite> writes, Editor& editor, TimePoint now);
   void on_snapshot_started();
   void on_snapshot_finished(TimePoint now);
-  /// Finds the reports that nobody maintains, and whose tasks are published or unknown to Mesos.
+  /// Finds the reports that no node maintains, and whose tasks are published or unknown to Mesos.
   /// `own` is the agent that this node reports, or null. `has_snapshot` is true once the master has
   /// sent one in this term.
   Work review(const AgentId* own, bool has_snapshot, TimePoint now);

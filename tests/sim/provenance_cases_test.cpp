@@ -83,7 +83,7 @@ TEST_CASE("one bad link makes no minority during an outage of Mesos") {
   }
 }
 
-TEST_CASE("a node that meets only strangers during a failover publishes with their replica") {
+TEST_CASE("a node whose only peers are no seeds during a failover publishes with their replica") {
   World master;
   fill(master, 8);
   // The only observer has one seed, which is no observer and so does not vouch for a leader.
@@ -103,12 +103,12 @@ TEST_CASE("a node that meets only strangers during a failover publishes with the
     MesosLeader leader() const override { return {"successor", "master:5050"}; }
   } successor;
   whole.reach_of = [&successor](std::size_t) { return &successor; };
-  // The node meets its peers just before the time at which it may hold an election.
+  // The node reaches its peers just before the time at which it may hold an election.
   whole.net.cut([](auto a, auto b) { return a == 0 || b == 0; });
   whole.restart(0);
   whole.run_for(1300ms);
   whole.net.heal();
-  whole.net.set_seeds(0, {whole.net.node(1).at, whole.net.node(2).at});  // contacts them at once
+  whole.net.set_seeds(0, {whole.net.node(1).at, whole.net.node(2).at});  // without delay
   whole.run_for(5s);
   CHECK(whole.publishers() == std::vector<std::size_t>{0});
   CHECK(whole.equal(master));

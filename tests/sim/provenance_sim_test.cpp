@@ -11,16 +11,12 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/sim/auditor.hpp"
 #include "tests/sim/faulty_mesos.hpp"
 #include "tests/sim/seeds.hpp"
 
-// Two clusters that share a gossip key, under random faults. These invariants hold at every step:
-//
-// 1. No node revives a task that it knew had ended.
-// 2. Once a node has current state, none of its VIPs leads to another app's endpoint.
-// 3. No node drops a running task.
-//
-// The nodes must also make progress, without a restart or a deleted file:
+// Two clusters that share a gossip key, under random faults. Auditor checks invariants 1 to 3 at
+// every step. The nodes must also make progress, without a restart or a deleted file:
 //
 // 4. Within kRecoveryTime of the last fault, every node has the tasks of its own master. If a
 //    node must wait for Election::kPause, that time starts when the pause ends.
@@ -35,100 +31,8 @@ constexpr std::size_t kProductionNodes = 5;
 constexpr std::size_t kNodes = 7;
 constexpr std::size_t kOlderNode = 3;  // in the runs with mixed versions
 constexpr std::size_t kLastNode = kProductionNodes - 1;
-/// The records of different agents arrive separately, and lost datagrams must be repaired.
-constexpr Duration kPropagation{1'000};
 constexpr Duration kRecoveryTime{20'000};
 constexpr std::array kApps{"web", "api", "db"};
-
-/// Checks the invariants for one run of one daemon.
-class Auditor {
- public:
-  Auditor(const FaultyMesos& mesos, const cluster::Table& restored) : mesos_{&mesos} {
-    for (const auto& [key, task] : restored.tasks()) served_.insert(key);
-    saved_ = served_;
-  }
-
-  /// These two return the violated invariant, or an empty string.
-  std::string check(const ClusterDelta& delta, TimePoint now) {
-    checked_revision_.reset();
-    for (const Change<Task>& change : delta.tasks) {
-      const TaskKey key = key_of(change.after ? *change.after : *change.before);
-      const FaultyMesos::Life* const life = mesos_->find(key);
-      if (change.after) {
-        if (!served_.insert(key).second || life == nullptr || !life->ended || life->lost) continue;
-        // A local report and the publisher's termination record are in different shards.
-        if (change.after->told && now < *life->ended + kPropagation) continue;
-        const bool knew = removed_.contains(key) || *life->ended + kPropagation < current_at_;
-        if (knew) return "revived the ended task " + key.task.str();
-      } else {
-        served_.erase(key);
-        if (life != nullptr && !life->ended) return "dropped the running task " + key.task.str();
-        removed_.insert(key);
-      }
-    }
-    return {};
-  }
-
-  std::string check(TimePoint now) {
-    // Most steps change neither the node nor Mesos.
-    if (std::exchange(checked_revision_, mesos_->revision()) != mesos_->revision()) {
-      was_exact_ = is_exact();
-      if (was_exact_) current_at_ = now;
-      misrouted_ = served_ == mesos_->running() ? "" : find_misrouted();
-    }
-    if (was_exact_) current_at_ = now;
-    if (misrouted_.empty()) routed_well_at_ = now;
-    return now - routed_well_at_ > kPropagation ? misrouted_ : "";
-  }
-
-  /// Returns true while the deadline of invariant 2 runs.
-  bool misroutes() const { return !misrouted_.empty(); }
-  bool serves(const TaskKey& key) const { return served_.contains(key); }
-
-  /// Returns true if the node serves the running tasks, and otherwise only lost ones.
-  bool is_exact() const {
-    const auto& running = mesos_->running();
-    return std::ranges::includes(served_, running) &&
-           (served_.size() == running.size() || std::ranges::all_of(served_, [&](const auto& key) {
-              const FaultyMesos::Life* const life = mesos_->find(key);
-              return life != nullptr && (!life->ended || life->lost);
-            }));
-  }
-
- private:
-  /// A node's state is current for an endpoint if the node knows the task that runs there.
-  std::string find_misrouted() const {
-    std::map<Endpoint, std::string> apps;
-    for (const TaskKey& key : served_) {
-      const FaultyMesos::Life* const life = mesos_->find(key);
-      if (life != nullptr && !life->ended) apps.emplace(endpoint(*life), life->task.name);
-    }
-    for (const TaskKey& key : served_) {
-      const FaultyMesos::Life* const life = mesos_->find(key);
-      if (life == nullptr) {
-        if (saved_.contains(key) && current_at_ == TimePoint{}) continue;  // the node has moved
-        return "routes to " + key.task.str() + " of another cluster";
-      }
-      const auto app = apps.find(endpoint(*life));
-      if (app == apps.end() || app->second == life->task.name) continue;
-      return "routes " + life->task.name + " to " + to_string(app->first) + " of " + app->second;
-    }
-    return {};
-  }
-  static const Endpoint& endpoint(const FaultyMesos::Life& life) {
-    return life.task.ports.front().endpoints.front();
-  }
-
-  const FaultyMesos* mesos_;
-  std::set<TaskKey> served_;
-  std::set<TaskKey> saved_;
-  std::set<TaskKey> removed_;
-  std::optional<std::uint64_t> checked_revision_;  // of Mesos, for the next two
-  bool was_exact_ = false;
-  std::string misrouted_;
-  TimePoint current_at_{};
-  TimePoint routed_well_at_ = TimePoint::max();
-};
 
 enum class Fault : std::uint8_t {
   old_disk,
@@ -388,7 +292,7 @@ class Trial {
     await("sees no single publisher",
           [this](std::size_t) { return whole_.publishers().size() == 2; });
     for (FaultyMesos* mesos : {&production_, &staging_}) mesos->scale("canary", 0, now());
-    run(kPropagation);
+    run(Auditor::kPropagation);
   }
 
   /// Starts a task on each registered agent of both clusters.

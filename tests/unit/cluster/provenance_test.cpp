@@ -260,7 +260,7 @@ TEST_CASE("a node whose seeds are all dead finds a publisher, but gives the seed
   CHECK(node.choice.leader() == kProduction);
 }
 
-TEST_CASE("a stranger that published beside a node's own publisher is not its successor") {
+TEST_CASE("an unknown publisher that overlapped with the node's own is not its successor") {
   Follower node{{.seeds = {{ip("10.0.0.1"), port(61420)}}}};
   node.members = {publisher("10.0.0.1", kProduction)};
   node.run(1s);
