@@ -32,14 +32,14 @@ double Outliers::usual(const Backends& pasts, const Endpoint& but, std::span<con
 }
 
 bool Outliers::failed(const Vip& vip, const Endpoint& backend, std::span<const Endpoint> others,
-                      TimePoint now) {
+                      TimePoint now, unsigned count) {
   const auto known = vips_.find(vip);
   const bool tracked = known != vips_.end() && known->second.contains(backend);
   if (!tracked && tracked_ >= kMaxTracked) return false;
   Backends& pasts = vips_[vip];
   if (!tracked) ++tracked_;
   Past& past = pasts[backend];
-  past.failures = failures(past, now) + 1;
+  past.failures = failures(past, now) + count;
   past.counted = now;
   if (past.since || past.failures < kThreshold) return false;
   if (past.failures < kFactor * usual(pasts, backend, others, now)) return false;

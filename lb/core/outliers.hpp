@@ -34,9 +34,9 @@ class Outliers {
   static constexpr std::size_t kMaxTracked = 20'000;
 
   /// A connection through `vip` to `backend` got no answer. `others`: the backends that it might
-  /// have gone to. True: it begins to rest.
+  /// have gone to. `count` is the number of such connections. True: it begins to rest.
   bool failed(const Vip& vip, const Endpoint& backend, std::span<const Endpoint> others,
-              TimePoint now);
+              TimePoint now, unsigned count = 1);
 
   /// `backends` (sorted) are those that `vip` has now: who comes in the place of another has no
   /// past.

@@ -13,17 +13,14 @@ VipStatus planned_status(const VipTable& table, const Vip& vip) {
   if (!service) return status;
   status.policy = service->policy;
   status.affinity_seconds = service->affinity_seconds;
-  const auto outliers = table.outliers().resting(vip);
-  const auto failed_probes = table.probes().ejections(vip);
   const auto starting = table.slow_start().starting(vip);
   const auto standby = table.standby(vip);
   const auto host_endpoints = table.host_endpoints(vip);
   auto faults = table.faults(vip);
   for (const auto& [endpoint, weight] : service->backends) {
-    // A failing backend keeps its weight if too many others are ejected.
-    const bool is_ejected =
-        weight == 0 && (outliers.contains(endpoint) || failed_probes.contains(endpoint));
     const VipTable::Fault& fault = faults[endpoint];
+    // A failing backend keeps its weight if too many others are ejected.
+    const bool is_ejected = weight == 0 && fault.failure && is_ejection(*fault.failure);
     status.backends.push_back({.endpoint = endpoint,
                                .weight = weight,
                                .rests = is_ejected,
@@ -31,8 +28,8 @@ VipStatus planned_status(const VipTable& table, const Vip& vip) {
                                .stands_by = std::ranges::binary_search(standby, endpoint),
                                .host_down = fault.host_down,
                                .last_resort = fault.last_resort,
-                               .fails = fault.fails,
-                               .refuses = fault.refuses});
+                               .fails = fault.failure.has_value(),
+                               .refuses = fault.refuses()});
     if (const auto host = host_endpoints.find(endpoint); host != host_endpoints.end()) {
       status.backends.back().host_endpoint = host->second;
     }

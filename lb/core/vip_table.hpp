@@ -17,7 +17,7 @@
 //    never mix. A label cannot claim an address that the cluster itself uses.
 // 4. `desired` makes the `Service` of one VIP: it takes the offers to its owner, chooses
 //    those that can serve (`select`: health, host, zone), leaves out those that do not answer
-//    (`Outliers`), and lets new ones begin slowly (`SlowStart`).
+//    (`BackendHealth`), and lets new ones begin slowly (`SlowStart`).
 // 5. `apply` says which VIPs may have changed. The caller asks for those alone, and compares them
 //    with the kernel.
 //
@@ -40,16 +40,14 @@
 
 #include "base/cluster_delta.hpp"
 #include "base/observation.hpp"
-#include "base/probe_schedule.hpp"
 #include "base/task.hpp"
-#include "lb/core/outliers.hpp"
+#include "lb/core/backend_health.hpp"
 #include "lb/core/policy_scope.hpp"
 #include "lb/core/published_ports.hpp"
 #include "lb/core/reserved_addresses.hpp"
 #include "lb/core/select.hpp"
 #include "lb/core/service.hpp"
 #include "lb/core/slow_start.hpp"
-#include "lb/core/vip_outages.hpp"
 
 namespace muster::lb {
 
@@ -61,18 +59,18 @@ namespace muster::lb {
 /// mix. Who writes an address out has it only if it is nobody's: that of a machine of the cluster
 /// would take that machine away from all others, that of a named Vip all of its connections. A name
 /// has its address also while it has no task, as allocations do.
-class VipTable {
+class VipTable final : private BackendHealth::Declarations {
  public:
   /// More Vips than the address plan of any cluster has; what comes on top is left out.
   static constexpr std::size_t kMaxVips = 100'000;
   /// One slot each is the least a backend can have (slots.hpp).
   static constexpr std::size_t kMaxBackends = 8192;
-  /// Where a backend refuses, so many others of its Vip are tried.
-  static constexpr std::size_t kNeighbours = 8;
   /// Problems kept until take_problems(); the rest is only not reported.
   static constexpr std::size_t kMaxProblems = 256;
 
   explicit VipTable(Policy policy = Policy::random) : policy_{policy} {}
+  VipTable(const VipTable&) = delete;
+  VipTable& operator=(const VipTable&) = delete;
 
   /// The addresses of this node, as often as they change; returns the Vips whose Service may differ
   /// now, sorted. A task whose agent has one of them runs here: it is served at its container's own
@@ -96,38 +94,18 @@ class VipTable {
   /// start slowly where their Vip's policy says so.
   std::vector<Vip> apply(const ClusterDelta& delta, TimePoint now = {});
 
-  /// A tcp connection through `vip` to `backend` was left unanswered, or refused; true if the
-  /// Service may differ now. Vips whose policy is not to eject, and backends that are not theirs,
-  /// do not count; nor do this node's own if the client `bypasses` it (macvlan): it cannot reach
-  /// them. May bring probes, as everything does that is told of connections or time.
-  bool failed(const Vip& vip, const Endpoint& backend, TimePoint now, bool bypasses = false);
-  /// Backends to connect to now, to see whether they answer.
-  std::vector<std::pair<Vip, Endpoint>> take_due_probes(TimePoint now) {
-    return probes_.take_due(now);
-  }
-  /// What came of such a connection; the Service may differ now if that is news.
-  ProbeSchedule::Outcome record_probe(const Vip& vip, const Endpoint& backend, ProbeResult answer,
-                                      TimePoint now);
-  /// Returns true if network policy may deny connections to this backend. Failures of clients then
-  /// prove nothing, so only probes eject it.
-  bool is_protected(const Vip& vip, const Endpoint& backend) const;
-  /// Returns the VIPs whose backends all fail, with the start of each outage, and schedules the
-  /// probes that detect outages and recoveries. Call every second.
-  std::map<Vip, TimePoint> check_outages(TimePoint now);
+  /// After an ejection or its end, the VIP's Service may differ.
+  BackendHealth& health() noexcept { return health_; }
+  const BackendHealth& health() const noexcept { return health_; }
   /// Those that start slowly get more, and backends whose rest is over by `now` are tried; returns
   /// the Vips whose Service may differ now.
   std::vector<Vip> advance(TimePoint now);
-  /// When advance() or take_due_probes() will have something; none: for the time being neither
-  /// will.
+  /// Returns when advance() or BackendHealth::take_due_probes() has work to do.
   std::optional<TimePoint> next() const;
-  const Outliers& outliers() const noexcept { return outliers_; }
-  const ProbeSchedule& probes() const noexcept { return probes_; }
   const SlowStart& slow_start() const noexcept { return slow_start_; }
 
-  /// Replaces the backends that only the kernel has kept from the previous run. They are no part of
-  /// a Service, but are probed and ejected like protected backends.
+  /// See BackendHealth::set_inherited(). These backends are no part of a Service.
   void set_inherited(std::map<Vip, std::set<Endpoint>> backends);
-  bool has_inherited(const Vip& vip) const { return inherited_.contains(vip); }
   /// Returns the backends of the VIP's drained tasks.
   std::set<Endpoint> drained(const Vip& vip) const;
 
@@ -143,13 +121,11 @@ class VipTable {
   struct Fault {
     bool host_down = false;
     bool last_resort = false;
-    bool fails = false;    // connections from this node are refused or time out
-    bool refuses = false;  // the former
+    std::optional<FailureCause> failure = {};  // of connections from this node
+    bool refuses() const noexcept { return failure && is_refusal(*failure); }
   };
   /// Returns the backends that have a fault, whether or not they still receive connections.
   std::map<Endpoint, Fault> faults(const Vip& vip) const;
-  /// Returns the VIPs to which connections have recently failed.
-  std::set<Vip> suspect_vips() const;
   /// Returns the tasks that declare the VIP, sorted.
   std::vector<TaskKey> tasks_of(const Vip& vip) const;
   /// Returns why an address label cannot be a VIP on this node, or an empty string.
@@ -273,13 +249,11 @@ class VipTable {
   void update_slow_start(const std::set<Vip>& touched, TimePoint now);
   /// Says which have more backends than there is room for.
   void report_oversized_vips(const std::set<Vip>& touched);
-  /// Returns the backends that may receive TCP connections, sorted: the active class, and the
-  /// better classes, whose members all refuse. With `bypasses`, none on this node.
-  std::vector<Endpoint> usable_of(const Vip& vip, bool bypasses) const;
-  /// Returns the backends that are ejected because they refuse connections, or else time out.
-  std::map<Endpoint, TimePoint> ejected_by_probes(const Vip& vip, bool refusing) const;
-  bool eject_for_failover(const Vip& vip, const Endpoint& backend, TimePoint now);
-  void probe_neighbours(const Vip& vip, const Endpoint& backend);
+  /// Returns the active class, and the better classes, whose members all refuse connections.
+  std::vector<Endpoint> usable_backends(const Vip& vip, bool bypasses_host) const override;
+  bool has_network_policy(const Vip& vip, const Endpoint& backend) const override;
+  bool ejects_for_timeouts(const Vip& vip) const override;
+  bool has_canary_label(const Vip& vip) const override;
   /// Whoever comes to where another's backend was has no past.
   void forget_replaced_backends(const std::set<Vip>& touched, const ClusterDelta& delta);
   void apply_agent(const Change<Agent>& change, std::set<Vip>& touched);
@@ -328,13 +302,7 @@ class VipTable {
   Declared declared_;
   Declared::value_type* declared_last_ = nullptr;  // of it, where a task was put last
   Places places_;
-  Outliers outliers_;
-  ProbeSchedule probes_;
-  std::map<Vip, std::set<Endpoint>> inherited_;
-  /// The protected backends that have been probed since `suspects_since_` because a client failed.
-  std::set<std::pair<Vip, Endpoint>> suspects_;
-  TimePoint suspects_since_{};
-  VipOutages outages_;
+  BackendHealth health_{*this};
   SlowStart slow_start_;
   bool complete_ = false;  // the first whole state has been taken in
   /// Vip -> the declarations that resolve to it; never none. First those whose address it is

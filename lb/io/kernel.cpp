@@ -234,7 +234,8 @@ std::vector<Unanswered> Kernel::take_unanswered() {
   for (const auto& [vip, backend] : failures) {
     if (!programmer_.load().tracks(vip)) continue;
     // Network policy may have denied the client, so a protected backend must also fail its probes.
-    if (!shared_.table.is_protected(vip, backend) || shared_.table.faults(vip)[backend].fails) {
+    if (!shared_.table.health().is_protected(vip, backend) ||
+        shared_.table.faults(vip)[backend].failure) {
       programmer_.load().record_failure(vip, backend);
     }
   }

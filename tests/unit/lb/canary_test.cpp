@@ -41,9 +41,9 @@ struct SplitVip {
   }
   void probe(std::size_t index, ProbeResult result) {
     now += Duration{60'000};
-    table.failed(vip, backend(index), now);
-    table.take_due_probes(now);
-    table.record_probe(vip, backend(index), result, now);
+    table.health().record_failure(vip, backend(index), now);
+    table.health().take_due_probes(now);
+    table.health().record_probe(vip, backend(index), result, now);
   }
   Service wanted() const { return table.desired(vip).value_or(Service{.vip = vip}); }
   Percents shares() const {

@@ -282,16 +282,17 @@ TEST_CASE("a backend that leaves connections unanswered rests, unless its VIP fo
     table.apply(
         tasks({added(task("1", {with(literal("11.0.0.1", 80), policy)}, {"10.0.0.1:80"})),
                added(task("2", {with(literal("11.0.0.1", 80), policy)}, {"10.0.0.2:80"}))}));
-    CHECK_FALSE(table.failed(kVip, at("10.0.0.1:80"), kStart));
-    CHECK(table.failed(kVip, at("10.0.0.1:80"), kStart) == eject);
-    CHECK_FALSE(table.failed(kVip, at("10.0.0.9:80"), kStart));                // not its backend
-    CHECK_FALSE(table.failed(tcp("11.0.0.9:80"), at("10.0.0.1:80"), kStart));  // not a Vip
+    CHECK_FALSE(table.health().record_failure(kVip, at("10.0.0.1:80"), kStart));
+    CHECK(table.health().record_failure(kVip, at("10.0.0.1:80"), kStart) == eject);
+    CHECK_FALSE(table.health().record_failure(kVip, at("10.0.0.9:80"), kStart));  // not its backend
+    CHECK_FALSE(
+        table.health().record_failure(tcp("11.0.0.9:80"), at("10.0.0.1:80"), kStart));  // not a Vip
     CHECK(table.desired(kVip)->backends ==
           std::vector<Backend>{{at("10.0.0.1:80"), static_cast<std::uint16_t>(eject ? 0 : 1)},
                                {at("10.0.0.2:80"), 1}});
     table.advance(kStart + Outliers::kFirstRest);
-    for (const auto& [vip, one] : table.take_due_probes(kStart)) {
-      CHECK(table.record_probe(vip, one, ProbeResult::accepted, kStart) ==
+    for (const auto& [vip, one] : table.health().take_due_probes(kStart)) {
+      CHECK(table.health().record_probe(vip, one, ProbeResult::accepted, kStart) ==
             (eject ? ProbeSchedule::Outcome::restored : ProbeSchedule::Outcome::unchanged));
     }
     CHECK(table.desired(kVip)->backends ==
@@ -306,24 +307,24 @@ TEST_CASE("a task that comes to where one that did not answer was has no past") 
   const Endpoint where = at("10.0.0.1:80");
   VipTable table;
   table.apply(tasks({added(backend("1", "10.0.0.1:80")), added(backend("2", "10.0.0.2:80"))}));
-  table.failed(kVip, where, kStart);
-  REQUIRE(table.failed(kVip, where, kStart));
+  table.health().record_failure(kVip, where, kStart);
+  REQUIRE(table.health().record_failure(kVip, where, kStart));
   table.apply(tasks({removed(backend("1", "10.0.0.1:80"))}));
-  CHECK(table.outliers().resting() == 0);
+  CHECK(table.health().outliers().resting() == 0);
   table.apply(tasks({added(backend("3", "10.0.0.1:80"))}));
   CHECK(table.desired(kVip)->backends == std::vector<Backend>{{where, 1}, {at("10.0.0.2:80"), 1}});
   // As if for the first time.
-  CHECK_FALSE(table.failed(kVip, where, kStart));
-  REQUIRE(table.failed(kVip, where, kStart));
+  CHECK_FALSE(table.health().record_failure(kVip, where, kStart));
+  REQUIRE(table.health().record_failure(kVip, where, kStart));
   CHECK(table.next() == kStart + Outliers::kFirstRest);
   // Who still drains is no other.
   Task ill = backend("3", "10.0.0.1:80");
   ill.health = Health::unhealthy;
   table.apply(tasks({changed(backend("3", "10.0.0.1:80"), ill)}));
-  CHECK(table.outliers().resting() == 1);
+  CHECK(table.health().outliers().resting() == 1);
   // The one goes and the other comes at once, as whoever polls Mesos hears of it.
   table.apply(tasks({removed(ill), added(backend("4", "10.0.0.1:80"))}));
-  CHECK(table.outliers().resting() == 0);
+  CHECK(table.health().outliers().resting() == 0);
   CHECK(table.desired(kVip)->backends == std::vector<Backend>{{where, 1}, {at("10.0.0.2:80"), 1}});
 }
 
@@ -335,8 +336,8 @@ TEST_CASE("what a client beside the node cannot reach on it counts for nobody") 
   table.apply(tasks({added(here), added(task("2", {literal("11.0.0.1", 80)}, {"10.0.0.2:80"})),
                      added(task("3", {literal("11.0.0.1", 80)}, {"10.0.0.3:80"}))}));
   const auto rests = [&](const char* backend, bool bypasses) {
-    table.failed(kVip, at(backend), kStart, bypasses);
-    return table.failed(kVip, at(backend), kStart, bypasses);
+    table.health().record_failure(kVip, at(backend), kStart, bypasses);
+    return table.health().record_failure(kVip, at(backend), kStart, bypasses);
   };
   CHECK_FALSE(rests("172.17.0.2:80", true));
   CHECK(rests("10.0.0.2:80", true));

@@ -129,10 +129,11 @@ Task backend(const std::string& id, const Endpoint& where, VipPolicy policy = {}
 /// A VIP table whose probes succeed only for the backends in `listening_backends`.
 struct Node {
   void run_probes(TimePoint now) {
-    for (Due due = table.take_due_probes(now); !due.empty(); due = table.take_due_probes(now)) {
+    for (Due due = table.health().take_due_probes(now); !due.empty();
+         due = table.health().take_due_probes(now)) {
       for (const auto& [vip, one] : due) {
         probed.push_back(one);
-        table.record_probe(
+        table.health().record_probe(
             vip, one,
             listening_backends.contains(one) ? ProbeResult::accepted : ProbeResult::refused, now);
       }
@@ -159,7 +160,7 @@ TEST_CASE("refusing backends get no connections during a deployment without heal
     node.table.apply(tasks({added(backend("1", kOne, policy)), added(backend("2", kTwo, policy))}));
     node.listening_backends = {kTwo};
     // One refusal ejects the backend, and further refusals do not extend the ejection.
-    for (int i = 0; i < 20; ++i) node.table.failed(kVip, kOne, kStart);
+    for (int i = 0; i < 20; ++i) node.table.health().record_failure(kVip, kOne, kStart);
     node.run_probes(kStart);
     CHECK(node.active_backends() == std::set{kTwo});
     // The backend starts listening after 2 s. Then the other backend restarts.
@@ -174,7 +175,7 @@ TEST_CASE("refusing backends get no connections during a deployment without heal
     }
     CHECK(now < kStart + milliseconds{2500});
     node.listening_backends.erase(kTwo);
-    node.table.failed(kVip, kTwo, now);
+    node.table.health().record_failure(kVip, kTwo, now);
     node.run_probes(now);
     CHECK(node.active_backends() == std::set{kOne});
   }
@@ -190,7 +191,7 @@ TEST_CASE("if all backends refuse, one stays in service until a new backend repl
   }
   node.table.apply(tasks(std::move(all)));
   // One refused client triggers probes of all backends.
-  node.table.failed(kVip, endpoints[20], kStart);
+  node.table.health().record_failure(kVip, endpoints[20], kStart);
   node.run_probes(kStart);
   CHECK(node.probed.size() == 40);
   CHECK(node.active_backends().size() == 1);
@@ -205,9 +206,9 @@ TEST_CASE("if all backends refuse, one stays in service until a new backend repl
     healthy.listening_backends.insert(one);
   }
   healthy.listening_backends.erase(endpoints[20]);
-  healthy.table.failed(kVip, endpoints[20], kStart);
+  healthy.table.health().record_failure(kVip, endpoints[20], kStart);
   healthy.run_probes(kStart);
-  CHECK(healthy.probed.size() == 1 + VipTable::kNeighbours);
+  CHECK(healthy.probed.size() == 1 + BackendHealth::kNeighbors);
   CHECK(healthy.active_backends().size() == 39);
 }
 
@@ -215,10 +216,10 @@ TEST_CASE("a backend that refuses clients but accepts probes is ejected by outli
   Node node;
   node.table.apply(tasks({added(backend("1", kOne)), added(backend("2", kTwo))}));
   node.listening_backends = {kOne, kTwo};
-  CHECK_FALSE(node.table.failed(kVip, kOne, kStart));
+  CHECK_FALSE(node.table.health().record_failure(kVip, kOne, kStart));
   node.run_probes(kStart);
   CHECK(node.active_backends() == std::set{kOne, kTwo});
-  CHECK(node.table.failed(kVip, kOne, kStart));
+  CHECK(node.table.health().record_failure(kVip, kOne, kStart));
   node.run_probes(kStart);
   CHECK(node.active_backends() == std::set{kTwo});
 }
@@ -227,23 +228,24 @@ TEST_CASE("a backend that was ejected for timeouts must pass a probe before it i
   VipTable table;
   table.apply(tasks({added(backend("1", kOne)), added(backend("2", kTwo))}));
   const auto is_active = [&] { return table.desired(kVip)->backends[0].weight > 0; };
-  table.failed(kVip, kOne, kStart);
-  REQUIRE(table.failed(kVip, kOne, kStart));
-  for (const auto& [vip, one] : table.take_due_probes(kStart)) {
-    table.record_probe(vip, one, ProbeResult::unreachable, kStart + seconds{3});
+  table.health().record_failure(kVip, kOne, kStart);
+  REQUIRE(table.health().record_failure(kVip, kOne, kStart));
+  for (const auto& [vip, one] : table.health().take_due_probes(kStart)) {
+    table.health().record_probe(vip, one, ProbeResult::unreachable, kStart + seconds{3});
   }
   REQUIRE(table.next() == kStart + Outliers::kFirstRest);
   TimePoint now = *table.next();
   CHECK(table.advance(now).empty());
   CHECK_FALSE(is_active());
   for (int i = 0; i < 100; ++i) {
-    REQUIRE(table.take_due_probes(now) == Due{{kVip, kOne}});
-    CHECK(table.record_probe(kVip, kOne, ProbeResult::unreachable, now) == Outcome::unchanged);
+    REQUIRE(table.health().take_due_probes(now) == Due{{kVip, kOne}});
+    CHECK(table.health().record_probe(kVip, kOne, ProbeResult::unreachable, now) ==
+          Outcome::unchanged);
     CHECK_FALSE(is_active());
     now = table.next().value();
   }
-  REQUIRE(table.take_due_probes(now).size() == 1);
-  CHECK(table.record_probe(kVip, kOne, ProbeResult::accepted, now) == Outcome::restored);
+  REQUIRE(table.health().take_due_probes(now).size() == 1);
+  CHECK(table.health().record_probe(kVip, kOne, ProbeResult::accepted, now) == Outcome::restored);
   CHECK(is_active());
 }
 
@@ -255,16 +257,17 @@ TEST_CASE("only probes eject a backend that network policy protects") {
     table.apply(tasks({testing::added(std::move(protected_task))}), kStart);
   }
   const auto fail_repeatedly = [&table](TimePoint now) {
-    for (int i = 0; i < 100; ++i) CHECK_FALSE(table.failed(kVip, kOne, now));
-    return table.take_due_probes(now);
+    for (int i = 0; i < 100; ++i) CHECK_FALSE(table.health().record_failure(kVip, kOne, now));
+    return table.health().take_due_probes(now);
   };
   REQUIRE(fail_repeatedly(kStart) == Due{{kVip, kOne}});
-  CHECK(table.record_probe(kVip, kOne, ProbeResult::accepted, kStart) == Outcome::unchanged);
+  CHECK(table.health().record_probe(kVip, kOne, ProbeResult::accepted, kStart) ==
+        Outcome::unchanged);
   CHECK(fail_repeatedly(kStart).empty());
   const TimePoint later = kStart + seconds{1};
   REQUIRE(fail_repeatedly(later) == Due{{kVip, kOne}});
-  CHECK(table.record_probe(kVip, kOne, ProbeResult::timed_out, later) == Outcome::ejected);
-  CHECK(table.outliers().resting(kVip).contains(kOne));
+  CHECK(table.health().record_probe(kVip, kOne, ProbeResult::timed_out, later) == Outcome::ejected);
+  CHECK(table.health().outliers().resting(kVip).contains(kOne));
 }
 
 }  // namespace
