@@ -8,33 +8,26 @@
 //
 // How it works:
 //
-// 1. A task's labels become offers: for each VIP label the endpoints of the task, with their
-//    policy, place and health (`offers_of`). They are kept by label and task (`Declared`). What
-//    follows from this node's addresses is worked out each time anew.
-// 2. A label names a VIP by an address, or by a name. The address of a name comes from the
-//    cluster's allocations.
-// 3. One declaration owns an address at a time (`owners_`). Backends of different declarations
-//    never mix. A label cannot claim an address that the cluster itself uses.
-// 4. `desired` makes the `Service` of one VIP: it takes the offers to its owner, chooses
+// 1. `BackendIndex` keeps the endpoints of the tasks by label, with their policy and health.
+// 2. `VipAddresses` resolves the labels to VIPs, and gives each VIP to one label. Backends of
+//    different labels never mix.
+// 3. `desired` makes the `Service` of one VIP: it takes the offers to its owner, chooses
 //    those that can serve (`select`: health, host, zone), leaves out those that do not answer
 //    (`BackendHealth`), and lets new ones begin slowly (`SlowStart`).
-// 5. `apply` says which VIPs may have changed. The caller asks for those alone, and compares them
+// 4. `apply` says which VIPs may have changed. The caller asks for those alone, and compares them
 //    with the kernel.
 //
 // A VIP exists as long as a task declares it, also without a backend that can serve: connections
 // are then refused at once, where an address that nobody serves would let them hang.
 
-#include <compare>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <set>
 #include <span>
 #include <string>
-#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -42,27 +35,24 @@
 #include "base/observation.hpp"
 #include "base/task.hpp"
 #include "lb/core/backend_health.hpp"
+#include "lb/core/backend_index.hpp"
 #include "lb/core/policy_scope.hpp"
 #include "lb/core/published_ports.hpp"
 #include "lb/core/reserved_addresses.hpp"
 #include "lb/core/select.hpp"
 #include "lb/core/service.hpp"
 #include "lb/core/slow_start.hpp"
+#include "lb/core/vip_addresses.hpp"
 
 namespace muster::lb {
 
 /// The Vips this node should serve, kept up to date by deltas: the cost is what changed.
 ///
 /// A Vip is there while a task declares it; a named one also needs an address from `vips`. It is
-/// there even if no task of it is fit, so that it refuses at once rather than hangs. Where an
-/// address is claimed twice, names go by the alphabet; backends of different declarations never
-/// mix. Who writes an address out has it only if it is nobody's: that of a machine of the cluster
-/// would take that machine away from all others, that of a named Vip all of its connections. A name
-/// has its address also while it has no task, as allocations do.
+/// there even if no task of it is fit, so that it refuses at once rather than hangs.
 class VipTable final : private BackendHealth::Declarations {
  public:
-  /// More Vips than the address plan of any cluster has; what comes on top is left out.
-  static constexpr std::size_t kMaxVips = 100'000;
+  static constexpr std::size_t kMaxVips = VipAddresses::kMaxVips;
   /// One slot each is the least a backend can have (slots.hpp).
   static constexpr std::size_t kMaxBackends = 8192;
   /// Problems kept until take_problems(); the rest is only not reported.
@@ -129,7 +119,7 @@ class VipTable final : private BackendHealth::Declarations {
   /// Returns the tasks that declare the VIP, sorted.
   std::vector<TaskKey> tasks_of(const Vip& vip) const;
   /// Returns why an address label cannot be a VIP on this node, or an empty string.
-  std::string_view whose(const VipLabel& label) const;
+  std::string_view whose(const VipLabel& label) const { return addresses_.rejection_reason(label); }
 
   /// The address of this node by which the cluster knows it: its agent's, else its master's. None:
   /// there is neither, or not yet.
@@ -138,87 +128,25 @@ class VipTable final : private BackendHealth::Declarations {
   /// As desired(vip)->name, but cheap; empty: nobody declares it.
   std::string name_of(const Vip& vip) const;
 
-  bool is_declared(const Vip& vip) const { return owners_.contains(vip); }
+  bool is_declared(const Vip& vip) const { return addresses_.is_declared(vip); }
   /// Returns true if a `[[vip]]` entry provides the backends. `vip` must be declared.
   bool is_static(const Vip& vip) const;
-  std::vector<Vip> vips() const;
+  std::vector<Vip> vips() const { return addresses_.vips(); }
   /// Returns the VIPs that the label stands for on this node, whether or not a task declares it.
-  std::vector<Vip> vips_of(const VipLabel& label) const;
-  /// Returns the declared VIPs of the labels with this address or name, sorted. The name may lack
-  /// its framework, and the result may include similar names.
-  std::vector<Vip> vips_of_host(const std::string& host) const;
-  std::size_t size() const noexcept { return owners_.size(); }
+  std::vector<Vip> vips_of(const VipLabel& label) const { return addresses_.vips_of(label); }
+  std::vector<Vip> vips_of_host(const std::string& host) const {
+    return addresses_.vips_of_host(host);
+  }
+  std::size_t size() const noexcept { return addresses_.size(); }
 
   std::vector<Problem> take_problems();
 
  private:
-  /// Where tasks run: once for all that a framework has on an agent, and for each VIP policy.
-  struct Place {
-    FrameworkId framework;
-    AgentId agent;
-    std::vector<IpAddress> addresses;
-    std::string zone;
-    VipPolicy policy;
-    std::optional<std::uint8_t> canary_percent;
-  };
-  struct AtPlace {
-    std::size_t offers = 0;  // never none
-    bool local = false;      // it is this node
-  };
-  /// Finds a Place without building one.
-  struct PlaceQuery {
-    const Task* task;
-    VipPolicy policy;
-    std::optional<std::uint8_t> canary_percent;
-  };
-  struct IsBefore {
-    using is_transparent = void;
-    static auto parts(const Place& place) {
-      return std::tie(place.framework, place.agent, place.addresses, place.zone, place.policy,
-                      place.canary_percent);
-    }
-    static auto parts(const PlaceQuery& query) {
-      const Task& task = *query.task;
-      return std::tie(task.framework_id, task.agent_id, task.agent_addresses, task.agent_zone,
-                      query.policy, query.canary_percent);
-    }
-    bool operator()(const auto& a, const auto& b) const { return parts(a) < parts(b); }
-  };
-  using Places = std::map<Place, AtPlace, IsBefore>;
-
-  /// One endpoint that a task offers to the Vips of a label. A task with more of them has as many
-  /// offers, one without any has one that says so. There are very many: what tasks have in common
-  /// is in `place`.
-  struct Offer {
-    TaskId task;
-    Places::value_type* place;
-    std::optional<Endpoint> at;      // none: it has no backend
-    std::optional<Endpoint> inside;  // where its own node reaches it, if that is elsewhere
-    TaskPreference preference = TaskPreference::never;
-    bool host_down = false;
-    bool has_group = false;  // network policy may deny some clients
-    bool is_drained = false;
-    friend bool operator==(const Offer&, const Offer&) = default;
-  };
-  using Offers = std::vector<Offer>;  // by framework and task
+  using Offer = BackendIndex::Offer;
   using Offered = std::span<const Offer>;
-  using Declared = std::map<VipLabel, Offers>;
 
-  /// Finds or adds the place.
-  Places::value_type* place_of(const PlaceQuery& query);
-  /// By label. Their places may be new, and have no offers yet.
-  std::vector<std::pair<VipLabel, Offer>> offers_of(const Task& task);
-  /// Whether clients can be sent there.
-  bool accepts(const Offer& offer) const;
-  /// Says so if they cannot.
-  void report_unusable_address(const Offer& offer);
-  static std::pair<Offers::iterator, Offers::iterator> range_of(Offers& offers, const TaskKey& key);
-  /// Those that follow may be none.
-  void replace(Offers& offers, const TaskKey& key, std::vector<Offer> by);
-  void leave(Places::value_type* place);
-  /// Vips with tasks at these places may have changed.
-  void touch_at(const std::function<bool(const Place&)>& concerned, std::set<Vip>& touched,
-                bool recheck_addresses);
+  /// Returns a listener that keeps `addresses_` current, and adds the affected VIPs to `touched`.
+  BackendIndex::Listener label_listener(std::set<Vip>& touched);
   /// Adds the VIPs that have a backend at one of these ports.
   void touch_published(const PublishedPorts& ports, std::set<Vip>& touched) const;
   /// Calls `visit` with each offer of an endpoint of that family that clients can be sent to, and
@@ -226,7 +154,7 @@ class VipTable final : private BackendHealth::Declarations {
   template <class Visit>
   void each_backend(Offered offers, const Vip& vip, Visit visit) const {
     for (const Offer& offer : offers) {
-      if (!offer.at || !accepts(offer)) continue;
+      if (!offer.endpoint || !index_.is_usable(offer)) continue;
       const Endpoint endpoint = reachable_endpoint(offer, vip.protocol);
       if (endpoint.address.family() == vip.endpoint.address.family()) visit(offer, endpoint);
     }
@@ -259,56 +187,20 @@ class VipTable final : private BackendHealth::Declarations {
   void apply_agent(const Change<Agent>& change, std::set<Vip>& touched);
   /// `agent`: this node's; null: none is known.
   void set_agent(const Agent* agent, std::set<Vip>& touched);
-  /// How many have an address.
-  struct Holders {
-    std::size_t machines = 0;  // agents and masters
-    std::size_t names = 0;
-    std::size_t schedulers = 0;
-    std::size_t static_backends = 0;
-    friend auto operator<=>(const Holders&, const Holders&) = default;
-  };
-  /// `address` is that of one more of a kind, or of one less.
-  void count_holder(const IpAddress& address, std::size_t Holders::*kind, bool more,
-                    std::set<Vip>& touched);
-  /// `address` is this node's from now on, or no more.
-  void set_own(const IpAddress& address, bool own, std::set<Vip>& touched);
-  /// Counts schedulers and the backends of static VIPs as holders of their addresses.
-  void count_servers(const ClusterDelta& delta, std::set<Vip>& touched);
-  void apply_task(const Change<Task>& change, std::set<Vip>& touched);
-  void apply_allocation(const Change<VipAllocation>& change, std::set<Vip>& touched);
-  void apply_former(const Change<FormerVip>& change, std::set<Vip>& touched);
-  /// `update` changes which Vips the labels of `host` are.
-  template <class Update>
-  void relabel(const decltype(VipLabel::host)& host, std::set<Vip>& touched, Update update);
-  bool is_former(const VipLabel& label, const Vip& vip) const;
-  void own(const VipLabel& label, std::set<Vip>& touched);
-  void disown(const VipLabel& label, std::set<Vip>& touched);
   void problem(Problem found);
 
   Policy policy_;
-  std::set<IpAddress> node_;
-  ReservedAddresses reserved_;
   PolicyScope scope_;
   PublishedPorts published_;
   AgentId node_agent_;
   std::string node_zone_;
   std::map<AgentId, std::shared_ptr<const Agent>> agents_;
-  std::size_t far_agents_ = 0;            // that have an address which is not a loopback one
-  std::map<IpAddress, Holders> holders_;  // never of nobody
-  std::map<VipName, VipAllocation> allocations_;
-  std::map<VipName, std::vector<IpAddress>> former_;
-  /// Without their policies: those are no part of what names a Vip. Never holds an empty list.
-  /// Labels of one name are neighbours.
-  Declared declared_;
-  Declared::value_type* declared_last_ = nullptr;  // of it, where a task was put last
-  Places places_;
+  std::size_t far_agents_ = 0;  // that have an address which is not a loopback one
+  BackendIndex index_{[this](Problem found) { problem(std::move(found)); }};
+  VipAddresses addresses_{index_.by_label(), [this](Problem found) { problem(std::move(found)); }};
   BackendHealth health_{*this};
   SlowStart slow_start_;
   bool complete_ = false;  // the first whole state has been taken in
-  /// Vip -> the declarations that resolve to it; never none. First those whose address it is
-  /// (false), then those whose it was.
-  std::map<Vip, std::map<std::pair<bool, VipLabel>, const Offers*>> owners_;
-  std::set<VipLabel> left_out_;  // for want of room
   std::vector<Problem> problems_;
 };
 
