@@ -127,6 +127,8 @@ class VipTable final : private BackendHealth::Declarations {
 
   /// As desired(vip)->name, but cheap; empty: nobody declares it.
   std::string name_of(const Vip& vip) const;
+  /// Returns a label such as `web.marathon:80/tcp`.
+  std::string label_of(const Vip& vip) const;
 
   bool is_declared(const Vip& vip) const { return addresses_.is_declared(vip); }
   /// Returns true if a `[[vip]]` entry provides the backends. `vip` must be declared.

@@ -14,20 +14,16 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "base/io/backend_prober.hpp"
 #include "base/io/named_pool.hpp"
 #include "lb/io/balancer.hpp"
 #include "lb/io/counter_reader.hpp"
 #include "lb/io/forward_rules.hpp"
+#include "lb/io/health_monitor.hpp"
 #include "lb/io/kernel.hpp"
 #include "lb/io/kernel/limits.hpp"
 #include "lb/io/netns/namespaces.hpp"
 
 namespace muster::lb {
-
-/// How long apply() and each following step may hold the control thread. A step that has begun
-/// takes some 2 ms more.
-inline constexpr Duration kSlice{3};
 
 class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
  public:
@@ -58,15 +54,8 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   void work(TimePoint since);
   void work_later();
   void settle();
-  /// `bypass`: they were opened in a namespace served beside the node's own.
-  void note(const std::vector<Unanswered>& connections, bool bypass);
-  std::string text_of(const Vip& vip) const;
-  void ejected(const Vip& vip, const Endpoint& backend, const char* why);
-  void report_restored(const Vip& vip, const Endpoint& backend);
   /// The backends that take connections of `vips` may be others now.
   void reselect(const std::vector<Vip>& vips, TimePoint now);
-  void start_due_probes();
-  void record_probe(const Vip& vip, const Endpoint& backend, ProbeResult answer);
   bool advance(TimePoint now);
   void note_node(std::set<IpAddress> addresses);
   void retire_others();
@@ -102,9 +91,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   bool is_unconfirmed_ = false;  // from restore() until confirm()
   bool counters_wanted_ = false;
   asio::steady_timer wake_;
-  std::shared_ptr<BackendProber> prober_;
-  std::deque<std::pair<Vip, Endpoint>> due_probes_;  // limited by ProbeSchedule::kMaxInFlight
-  bool probe_batch_posted_ = false;
+  std::shared_ptr<HealthMonitor> health_monitor_;
 
   NamedPool worker_{"balancer"};  // joined before what its work uses is gone
   std::shared_ptr<Kernel> host_;  // the node's own

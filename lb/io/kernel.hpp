@@ -26,6 +26,9 @@ namespace muster::lb {
 namespace asio = boost::asio;
 
 inline constexpr Duration kFirstBackoff{100};
+/// How long Balancer::apply() and each following step may hold the control thread. A step that has
+/// begun takes some 2 ms more.
+inline constexpr Duration kSlice{3};
 
 /// What all kernels of a Balancer have in common: what is wanted, and who hears of trouble.
 struct Shared {
