@@ -28,6 +28,7 @@ class DcosDnsImporter {
     write_masters();
     out_.line("\n[lb]");
     out_.line("# dcos-net balances by open connections, which protects clients from a slow task.");
+    out_.line("# However, a task that returns errors quickly then gets up to twice its share.");
     out_.set("algorithm", toml_string("least_connections"));
     out_.line("\n[dns]");
     write_listen();

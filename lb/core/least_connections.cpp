@@ -4,10 +4,12 @@
 #include <bit>
 #include <chrono>
 #include <cmath>
+#include <functional>
 #include <utility>
 
 #include "base/canary_label.hpp"
 #include "lb/core/canary.hpp"
+#include "lb/core/median.hpp"
 #include "lb/core/slots.hpp"
 
 namespace muster::lb {
@@ -18,6 +20,8 @@ namespace {
 /// The slots of an equal share. No share falls below one of them, so that a recovery is noticed.
 constexpr std::uint32_t kSlotsPerShare = 32;
 constexpr double kMinShare = 1.0 / kSlotsPerShare;
+/// A backend that returns errors immediately looks fast. This bounds the traffic that it attracts.
+constexpr double kMaxShare = 2;
 /// The part of an imbalance that one period's new connections correct. All of it would overshoot.
 constexpr double kLevelingGain = 0.7;
 /// The weight of the newest sample in the rates and in the long-term share.
@@ -35,6 +39,9 @@ constexpr double kMaxPoolEffect = 0.6;
 /// Multiplies the relative difference between pools. Small pools count as kSmallPool larger.
 constexpr double kPoolGain = 4;
 constexpr double kSmallPool = 10;
+/// Pools have their full effect only if they outnumber the younger connections by this factor.
+/// Connections that last little more than kPooledSeconds would otherwise make the shares oscillate.
+constexpr double kPooledPerYounger = 4;
 /// A backend that fails this fraction of its attempts is not preferred for kSuspectSeconds.
 /// Ordinary packet loss stays below it.
 constexpr double kSuspectFraction = 0.25;
@@ -54,6 +61,24 @@ std::uint32_t weighted_slot_count(std::size_t backends) {
   const auto count = static_cast<std::uint32_t>(backends);
   if (count * kSlotsPerShare <= kMaxExactSlots) return count * kSlotsPerShare;
   return std::clamp(std::bit_ceil(count * kSlotsPerBackend), kMaxExactSlots, kMaxSlots);
+}
+
+/// Takes pairs of a share and its weight. Returns the limit that leaves no share above kMaxShare
+/// times the weighted mean of the limited shares.
+double share_limit(std::vector<std::pair<double, double>> shares) {
+  std::ranges::sort(shares, std::greater{});
+  double unlimited_sum = 0;
+  double spare_weight = 0;
+  for (const auto& [share, weight] : shares) {
+    unlimited_sum += share * weight;
+    spare_weight += weight;
+  }
+  for (const auto& [share, weight] : shares) {
+    if (share * spare_weight <= kMaxShare * unlimited_sum) break;
+    unlimited_sum -= share * weight;
+    spare_weight -= kMaxShare * weight;
+  }
+  return kMaxShare * unlimited_sum / spare_weight;
 }
 
 }  // namespace
@@ -126,6 +151,7 @@ void LeastConnections::count_open(const ConnectionSample& sample, double started
     member.seconds_in_service += seconds;
     member.suspect_seconds -= seconds;
     member.open = member.pooled = member.newly_pooled = 0;
+    member.has_earlier_connections = false;
     const auto ages = sample.ages_seconds.find(member.endpoint);
     if (ages == sample.ages_seconds.end()) continue;
     for (const double age : ages->second) {
@@ -133,6 +159,8 @@ void LeastConnections::count_open(const ConnectionSample& sample, double started
       if (is_pooled && age < kPooledSeconds + seconds) ++member.newly_pooled;
       // By Little's law, the mean lifetime is total / closed_per_second_.
       const bool is_too_old = is_pooled && age * closed_per_second_ > kCountedLifetimes * total;
+      // Ages are rounded to seconds.
+      if (age > member.seconds_in_service + 1) member.has_earlier_connections = true;
       if (is_too_old || age > member.seconds_in_service) continue;
       ++member.open;
       if (is_pooled) ++member.pooled;
@@ -140,18 +168,29 @@ void LeastConnections::count_open(const ConnectionSample& sample, double started
   }
 }
 
+/// The pool of a backend with earlier connections has an unknown size. It does not count as empty.
 void LeastConnections::level_pools(const Members& side) {
-  double mean = 0;
-  for (const Member* member : side) mean += static_cast<double>(member->pooled);
-  mean /= static_cast<double>(side.size());
+  double pooled = 0;
+  double younger = 0;
+  double known = 0;
+  for (const Member* member : side) {
+    if (member->has_earlier_connections) continue;
+    pooled += static_cast<double>(member->pooled);
+    younger += static_cast<double>(member->open - member->pooled);
+    known += 1;
+  }
+  const double mean = pooled / std::max(1.0, known);
+  const double strength = std::min(1.0, pooled / (kPooledPerYounger * std::max(1.0, younger)));
   for (Member* member : side) {
     const double deficit = (mean - static_cast<double>(member->pooled)) / (mean + kSmallPool);
-    member->pool_factor = 1 + std::clamp(kPoolGain * deficit, -kMaxPoolEffect, kMaxPoolEffect);
+    const double largest = member->has_earlier_connections ? 0 : kMaxPoolEffect;
+    member->pool_factor = 1 + strength * std::clamp(kPoolGain * deficit, -kMaxPoolEffect, largest);
   }
 }
 
-/// Limits the share of each suspect backend to the mean of the others, and rescales all.
-void LeastConnections::cap_suspects(const Members& side) {
+/// Limits the share of each suspect backend to the mean of the others, and every share to
+/// kMaxShare. Rescales all shares.
+void LeastConnections::cap_shares(const Members& side) {
   double sum = 0;
   double others = 0;
   for (const Member* member : side) {
@@ -163,6 +202,11 @@ void LeastConnections::cap_suspects(const Members& side) {
     if (member->suspect_seconds > 0 && others > 0)
       member->share = std::min(member->share, sum / others);
   }
+  std::vector<std::pair<double, double>> shares;
+  shares.reserve(side.size());
+  for (const Member* member : side) shares.emplace_back(member->share, 1);
+  const double limit = share_limit(std::move(shares));
+  for (Member* member : side) member->share = std::min(member->share, limit);
   scale_to_mean_of_one(side, &Member::share);
 }
 
@@ -189,7 +233,11 @@ bool LeastConnections::adjust(const Members& side, bool has_new_connections) {
     member->carried = 0;
   }
   scale_to_mean_of_one(side, &Member::base);
-  const double scale = rate + 1;
+  // Long connections show the same surplus in many samples, which must not add up. With the mean
+  // instead of the median, a hanging backend would weaken its own correction.
+  std::vector<double> loads(side.size());
+  std::ranges::transform(side, loads.begin(), load_of);
+  const double scale = std::max(rate, lower_median(std::move(loads))) + 1;
   for (Member* member : side) {
     if (static_cast<double>(member->failures) > kSuspectFraction * member->published * rate) {
       member->suspect_seconds = kSuspectSeconds;
@@ -200,15 +248,15 @@ bool LeastConnections::adjust(const Members& side, bool has_new_connections) {
     if (has_new_connections)
       member->carried = std::min(kMaxCarriedCorrection, member->share - ideal);
   }
-  cap_suspects(side);
+  cap_shares(side);
 
   // Without new connections, a lasting imbalance says nothing about the backends' speed.
-  const double learning = has_new_connections ? kSmoothing : 0;
+  const double learning = has_new_connections ? kSmoothing * (rate + 1) / scale : 0;
   for (Member* member : side) {
     member->base += learning * (member->share - member->base) + kForgetting * (1 - member->base);
     member->share *= member->pool_factor;
   }
-  cap_suspects(side);
+  cap_shares(side);
 
   bool is_significant = false;
   bool is_in_use = has_weights_;  // a single connection, such as a probe, changes nothing
@@ -248,8 +296,15 @@ void LeastConnections::weigh(Service& service) {
     for (const Member* member : side) {
       if (member->warmth >= 1) largest = std::max(largest, member->published);
     }
+    // Slow start caps the share of a new backend. That, or the removal of a backend, can raise the
+    // others above kMaxShare.
+    std::vector<std::pair<double, double>> shares;
+    shares.reserve(side.size());
     for (const Member* member : side) {
-      // Slow start caps the share of a new backend.
+      shares.emplace_back(std::min(member->published, largest), member->warmth);
+    }
+    largest = std::min(largest, share_limit(std::move(shares)));
+    for (const Member* member : side) {
       const double fraction = member->warmth * std::min(1.0, member->published / largest);
       std::ranges::lower_bound(service.backends, member->endpoint, {}, &Backend::endpoint)->weight =
           static_cast<std::uint16_t>(std::ceil(kLargestWeight * fraction));

@@ -56,6 +56,7 @@ class LeastConnections {
     std::uint64_t pooled = 0;  // the long-lived ones of `open`
     std::uint64_t newly_pooled = 0;
     std::uint64_t failures = 0;
+    bool has_earlier_connections = false;  // from before its return; they may have ended unseen
   };
   using Members = std::vector<Member*>;
 
@@ -66,7 +67,7 @@ class LeastConnections {
   void count_open(const ConnectionSample& sample, double started, double seconds);
   bool adjust(const Members& side, bool has_new_connections);
   static void level_pools(const Members& side);
-  static void cap_suspects(const Members& side);
+  static void cap_shares(const Members& side);
   static void scale_to_mean_of_one(const Members& side, double Member::*value);
 
   std::vector<Member> members_;  // sorted by endpoint

@@ -84,6 +84,39 @@ TEST_CASE("least_connections: every usable backend keeps a slot, and no other ge
   });
 }
 
+TEST_CASE("least_connections: no backend gets more than twice its equal share") {
+  TrackedVip vip{5};
+  for (int second = 0; second < 30; ++second) vip.sample(20, {0, 5, 5, 5, 5});
+  CHECK(vip.slots(0) > vip.size() / 5);
+  CHECK(vip.slots(0) <= 2 * vip.size() / 5);
+  for (int second = 0; second < 30; ++second) vip.sample(20, {0, 0, 50, 50, 50});
+  SUBCASE("after the other preferred backend has left") {
+    vip.wanted.backends[1].weight = 0;
+    vip.program();
+    CHECK(vip.slots(0) == 2 * vip.size() / 4);
+  }
+  SUBCASE("after a restart with larger weights in the kernel") {
+    vip.kernel[vip.wanted.vip].slots.assign(vip.size(), TrackedVip::backend(0));
+    for (std::size_t i = 1; i < 5; ++i)
+      vip.kernel[vip.wanted.vip].slots[i] = TrackedVip::backend(i);
+    vip.tracker = {};
+    vip.program();
+    CHECK(vip.slots(0) == 2 * vip.size() / 5);
+  }
+}
+
+TEST_CASE("least_connections: a returning backend does not count as empty, but a new one does") {
+  for (const std::size_t earlier : {100U, 0U}) {
+    TrackedVip vip{3};
+    vip.wanted.backends[0].weight = 0;
+    vip.sample(0, {earlier, 100, 100}, 60);
+    vip.wanted.backends[0].weight = 1;
+    vip.program();
+    vip.sample(0, {earlier, 100, 100}, 61);
+    CHECK((earlier > 0 ? vip.slots(0) == vip.slots(1) : vip.slots(0) > 3 * vip.slots(1)));
+  }
+}
+
 TEST_CASE("least_connections: a backend that refuses does not attract the traffic") {
   TrackedVip vip{3};
   vip.sample(90, {5, 5, 5});
