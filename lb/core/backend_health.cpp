@@ -16,7 +16,20 @@ bool BackendHealth::record_failure(const Vip& vip, const Endpoint& backend, Time
     return false;
   }
   probes_.request(vip, backend);  // the probe tells a refusal from a timeout
+  end_ejections_on_overload(vip, now);
   return declarations_.ejects_for_timeouts(vip) && outliers_.failed(vip, backend, usable, now);
+}
+
+/// If the remaining backends cannot carry the load, the ejected ones return once they accept a
+/// probe.
+void BackendHealth::end_ejections_on_overload(const Vip& vip, TimePoint now) {
+  const Ejections ejected = outliers_.resting(vip);
+  if (ejected.empty() || !outliers_.detect_overload(vip, declarations_.active_backends(vip), now)) {
+    return;
+  }
+  for (const auto& [backend, since] : ejected) {
+    if (probes_.keep_ejected(vip, backend, since)) outliers_.forget(vip, backend);
+  }
 }
 
 /// A denied client that retries in a loop must not cause a flood of probes.
@@ -41,9 +54,10 @@ ProbeSchedule::Outcome BackendHealth::record_probe(const Vip& vip, const Endpoin
   if (outcome == ProbeSchedule::Outcome::unchanged && eject_after_silent_probe(vip, backend, now)) {
     return ProbeSchedule::Outcome::ejected;
   }
-  // The probe confirms a client's failure, so both count.
-  if (is_protected(vip, backend) && !probes_.ejections(vip).contains(backend) &&
-      outliers_.failed(vip, backend, usable_backends(vip), now, 2)) {
+  // In these two cases, the failures of clients alone eject nothing, or only after a delay.
+  const bool needs_confirmation = is_protected(vip, backend) || was_overloaded(vip);
+  if (needs_confirmation && !probes_.ejections(vip).contains(backend) &&
+      outliers_.failed(vip, backend, usable_backends(vip), now, true)) {
     return ProbeSchedule::Outcome::ejected;
   }
   return outcome;

@@ -51,6 +51,8 @@ class BackendHealth {
     /// Returns the backends that may receive connections, sorted. With `bypasses_host`, it omits
     /// those on this node.
     virtual std::vector<Endpoint> usable_backends(const Vip& vip, bool bypasses_host) const = 0;
+    /// Returns the backends that receive new connections now, sorted.
+    virtual std::vector<Endpoint> active_backends(const Vip& vip) const = 0;
     /// Returns true if network policy may deny connections to the backend.
     virtual bool has_network_policy(const Vip& vip, const Endpoint& backend) const = 0;
     /// Returns false for a VIP with `eject=off`.
@@ -104,6 +106,8 @@ class BackendHealth {
   std::size_t ejected_count() const noexcept {
     return outliers_.resting() + probes_.ejected_count();
   }
+  /// Returns true for Outliers::kOverloadMemory after an ejection has overloaded other backends.
+  bool was_overloaded(const Vip& vip) const { return outliers_.was_overloaded(vip); }
   /// Returns the VIPs to which connections have recently failed.
   std::set<Vip> suspect_vips() const;
   const Outliers& outliers() const noexcept { return outliers_; }
@@ -112,6 +116,7 @@ class BackendHealth {
   /// Includes the inherited backends. Empty for a UDP VIP.
   std::vector<Endpoint> usable_backends(const Vip& vip, bool bypasses_host = false) const;
   bool is_ejected(const Vip& vip, const Endpoint& backend) const;
+  void end_ejections_on_overload(const Vip& vip, TimePoint now);
   void probe_protected(const Vip& vip, const Endpoint& backend, TimePoint now);
   void probe_neighbors(const Vip& vip, const Endpoint& backend);
   bool eject_after_silent_probe(const Vip& vip, const Endpoint& backend, TimePoint now);

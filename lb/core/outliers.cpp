@@ -2,6 +2,9 @@
 
 #include <algorithm>
 #include <cmath>
+#include <utility>
+
+#include "lb/core/median.hpp"
 
 namespace muster::lb {
 namespace {
@@ -26,30 +29,47 @@ double Outliers::usual(const Backends& pasts, const Endpoint& but, std::span<con
     counts.push_back(past == pasts.end() ? 0 : failures(past->second, now));
   }
   if (counts.empty()) return HUGE_VAL;  // there is nobody to take its place
-  const auto middle = counts.begin() + static_cast<std::ptrdiff_t>((counts.size() - 1) / 2);
-  std::nth_element(counts.begin(), middle, counts.end());
-  return *middle;
+  return lower_median(std::move(counts));
 }
 
 bool Outliers::failed(const Vip& vip, const Endpoint& backend, std::span<const Endpoint> others,
-                      TimePoint now, unsigned count) {
+                      TimePoint now, bool is_confirmed) {
   const auto known = vips_.find(vip);
   const bool tracked = known != vips_.end() && known->second.contains(backend);
   if (!tracked && tracked_ >= kMaxTracked) return false;
   Backends& pasts = vips_[vip];
   if (!tracked) ++tracked_;
   Past& past = pasts[backend];
-  past.failures = failures(past, now) + count;
+  past.failures = failures(past, now) + (is_confirmed ? 2 : 1);
+  const bool is_outlier = !past.since && past.failures >= kThreshold &&
+                          past.failures >= kFactor * usual(pasts, backend, others, now);
+  if (!is_outlier || now - past.counted > kHalfLife) past.outlier_since = now;
   past.counted = now;
-  if (past.since || past.failures < kThreshold) return false;
-  if (past.failures < kFactor * usual(pasts, backend, others, now)) return false;
+  const Duration delay = was_overloaded(vip) ? overloads_.at(vip).delay : Duration{0};
+  if (!is_outlier || (!is_confirmed && now - past.outlier_since < delay)) return false;
   // Soon after a rest: within as long as that was.
-  const bool again = past.rest > Duration{0} && now - past.until < past.rest;
+  const bool again = past.rest > Duration{0} && now - delay - past.until < past.rest;
   past.rest = again ? std::min(past.rest * 2, kMaxRest) : kFirstRest;
   past.since = now;
   past.until = now + past.rest;
   ++resting_;
   return true;
+}
+
+bool Outliers::detect_overload(const Vip& vip, std::span<const Endpoint> active, TimePoint now) {
+  const auto known = vips_.find(vip);
+  if (known == vips_.end() || active.empty()) return false;
+  std::optional<double> remaining;
+  for (const auto& [backend, past] : known->second) {
+    if (!past.since || std::ranges::binary_search(active, backend)) continue;
+    if (!remaining) remaining = usual(known->second, backend, active, now);
+    // An ejected backend gets no connections, so its count is used without decay.
+    if (*remaining < std::max(past.failures, kThreshold)) continue;
+    Overload& overload = overloads_[vip];
+    overload = {now, std::clamp(overload.delay * 2, kFirstOverloadDelay, kMaxOverloadDelay)};
+    return true;
+  }
+  return false;
 }
 
 void Outliers::retain(const Vip& vip, std::span<const Endpoint> backends) {
@@ -75,6 +95,9 @@ void Outliers::forget(const Vip& vip, const Endpoint& backend) {
 }
 
 std::vector<Outliers::Rested> Outliers::advance(TimePoint now) {
+  std::erase_if(overloads_, [now](const auto& entry) {
+    return now - entry.second.detected >= kOverloadMemory;
+  });
   std::vector<Rested> back;
   for (auto vip = vips_.begin(); vip != vips_.end();) {
     for (auto at = vip->second.begin(); at != vip->second.end();) {

@@ -30,13 +30,25 @@ class Outliers {
   static constexpr double kFactor = 4;
   static constexpr Duration kFirstRest{10'000};
   static constexpr Duration kMaxRest{300'000};
+  /// For kOverloadMemory after an overload, a backend must remain an outlier for a delay before it
+  /// is ejected. A full accept queue drains, whereas a fault persists. The busier the app, the
+  /// longer that takes, so the delay doubles with each further overload.
+  static constexpr Duration kFirstOverloadDelay{5'000};
+  static constexpr Duration kMaxOverloadDelay{80'000};
+  static constexpr Duration kOverloadMemory{300'000};
   /// Backends with a past; of more than these, failures are not counted.
   static constexpr std::size_t kMaxTracked = 20'000;
 
   /// A connection through `vip` to `backend` got no answer. `others`: the backends that it might
-  /// have gone to. `count` is the number of such connections. True: it begins to rest.
+  /// have gone to. If an unanswered probe has confirmed the failure, both count, and no delay after
+  /// an overload applies. True: it begins to rest.
   bool failed(const Vip& vip, const Endpoint& backend, std::span<const Endpoint> others,
-              TimePoint now, unsigned count = 1);
+              TimePoint now, bool is_confirmed = false);
+
+  /// Returns true, and records an overload, if most backends in service (`active`, sorted) now fail
+  /// as often as an ejected one did. That ejection has only moved the load.
+  bool detect_overload(const Vip& vip, std::span<const Endpoint> active, TimePoint now);
+  bool was_overloaded(const Vip& vip) const { return overloads_.contains(vip); }
 
   /// `backends` (sorted) are those that `vip` has now: who comes in the place of another has no
   /// past.
@@ -70,17 +82,23 @@ class Outliers {
   struct Past {
     double failures = 0;  // as of `counted`
     TimePoint counted{};
+    TimePoint outlier_since{};            // it has been an outlier, and kept failing, since then
     Duration rest{0};                     // the last one's length
     std::optional<TimePoint> since = {};  // set: it rests
     TimePoint until{};                    // the end of the last rest
   };
   using Backends = std::map<Endpoint, Past>;
+  struct Overload {
+    TimePoint detected{};
+    Duration delay{0};
+  };
 
   static double failures(const Past& past, TimePoint now);
   double usual(const Backends& pasts, const Endpoint& but, std::span<const Endpoint> others,
                TimePoint now) const;
 
   std::map<Vip, Backends> vips_;  // never an empty inner map
+  std::map<Vip, Overload> overloads_;
   std::size_t tracked_ = 0;
   std::size_t resting_ = 0;
 };

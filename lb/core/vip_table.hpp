@@ -181,6 +181,7 @@ class VipTable final : private BackendHealth::Declarations {
   void report_oversized_vips(const std::set<Vip>& touched);
   /// Returns the active class, and the better classes, whose members all refuse connections.
   std::vector<Endpoint> usable_backends(const Vip& vip, bool bypasses_host) const override;
+  std::vector<Endpoint> active_backends(const Vip& vip) const override;
   bool has_network_policy(const Vip& vip, const Endpoint& backend) const override;
   bool ejects_for_timeouts(const Vip& vip) const override;
   bool has_canary_label(const Vip& vip) const override;

@@ -16,10 +16,12 @@ void HealthMonitor::record_failures(const std::vector<Unanswered>& connections,
     context_.shared.metrics.unanswered.Increment();
     context_.count_failure(vip);
     if (Clock::now() - now >= kSlice) continue;  // a sample is enough during a flood
+    const bool was_overloaded = health().was_overloaded(vip);
     if (health().record_failure(vip, backend, now, bypasses_host)) {
       changed.push_back(vip);
       report_ejected(vip, backend, "connection timed out");
     }
+    if (!was_overloaded && health().was_overloaded(vip)) report_overload(vip);
   }
   if (!changed.empty()) {
     context_.reselect(changed, now);
@@ -88,6 +90,15 @@ void HealthMonitor::report_ejected(const Vip& vip, const Endpoint& backend,
   if (!shared.options.on_verdict) return;
   shared.options.on_verdict("ejected",
                             label + ": " + to_string(backend) + " ejected: " + std::string{reason});
+}
+
+void HealthMonitor::report_overload(const Vip& vip) const {
+  const Shared& shared = context_.shared;
+  const std::string text = shared.table.label_of(vip) +
+                           ": ejections end early, because the remaining backends time out too; if "
+                           "the app is overloaded, add instances or raise its listen backlog";
+  spdlog::warn("lb: {}", text);
+  if (shared.options.on_verdict) shared.options.on_verdict("back", text);
 }
 
 void HealthMonitor::report_restored(const Vip& vip, const Endpoint& backend) const {

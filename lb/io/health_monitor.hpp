@@ -41,6 +41,7 @@ class HealthMonitor : public std::enable_shared_from_this<HealthMonitor> {
   BackendHealth& health() const noexcept { return context_.shared.table.health(); }
   void record_probe(const Vip& vip, const Endpoint& backend, ProbeResult result);
   void report_ejected(const Vip& vip, const Endpoint& backend, std::string_view reason) const;
+  void report_overload(const Vip& vip) const;
   void report_restored(const Vip& vip, const Endpoint& backend) const;
 
   Context context_;

@@ -249,6 +249,34 @@ TEST_CASE("a backend that was ejected for timeouts must pass a probe before it i
   CHECK(is_active());
 }
 
+TEST_CASE("an ejection that overloads the other backend ends, and only a lasting fault ejects") {
+  Node node;
+  node.table.apply(tasks({added(backend("1", kOne)), added(backend("2", kTwo))}));
+  node.listening_backends = {kOne, kTwo};
+  BackendHealth& health = node.table.health();
+  const auto fail_often = [&](const Endpoint& where, TimePoint now) {
+    node.table.advance(now);
+    for (int i = 0; i < 10; ++i) health.record_failure(kVip, where, now);
+    node.run_probes(now);
+  };
+  fail_often(kOne, kStart);
+  REQUIRE(node.active_backends() == std::set{kTwo});
+  CHECK(health.failures(kVip) == std::map<Endpoint, FailureCause>{{kOne, FailureCause::outlier}});
+  CHECK_FALSE(health.was_overloaded(kVip));
+  for (int second = 3; second < 7; ++second) fail_often(kTwo, kStart + seconds{second});
+  CHECK(node.active_backends() == std::set{kOne, kTwo});
+  CHECK(health.was_overloaded(kVip));
+
+  SUBCASE("the fault lasts") {
+    for (int second = 7; second < 16; ++second) fail_often(kTwo, kStart + seconds{second});
+  }
+  SUBCASE("the overload is forgotten") {
+    fail_often(kTwo, kStart + seconds{3} + Outliers::kOverloadMemory);
+    CHECK_FALSE(health.was_overloaded(kVip));
+  }
+  CHECK(node.active_backends() == std::set{kOne});
+}
+
 TEST_CASE("only probes eject a backend that network policy protects") {
   VipTable table;
   for (const Endpoint& where : {kOne, kTwo}) {
