@@ -1,6 +1,8 @@
 #include "lb/core/canary.hpp"
 
 #include <cmath>
+#include <string>
+#include <string_view>
 #include <vector>
 
 #include <doctest/doctest.h>
@@ -17,14 +19,17 @@ using namespace testing;
 using Percents = std::vector<long>;
 constexpr long kMain = -1;
 
-/// A VIP with one task for each of `labels`.
+/// A VIP with one task for each of `labels`. A task's ID starts with its entry of `id_prefixes`.
 struct SplitVip {
-  explicit SplitVip(const Percents& labels, const VipPolicy& policy = {}) {
+  explicit SplitVip(const Percents& labels, const VipPolicy& policy = {},
+                    const std::vector<std::string>& id_prefixes = {}) {
     VipLabel label = literal("11.0.0.1", 80);
     label.policy = policy;
     ClusterDelta delta;
     for (std::size_t i = 0; i < labels.size(); ++i) {
-      const Task one = task(std::to_string(i), {label}, {to_string(backend(i))});
+      std::string id = std::to_string(i);
+      if (!id_prefixes.empty()) id = id_prefixes.at(i) + "42b1b490-0777-11f2-826c-5b84132b974" + id;
+      const Task one = task(id, {label}, {to_string(backend(i))});
       tasks.push_back(labels[i] == kMain ? one : as_canary(one, labels[i]));
       delta.tasks.push_back(added(tasks.back()));
     }
@@ -69,6 +74,36 @@ TEST_CASE("canary: the labels determine the shares") {
   CHECK(SplitVip{{0, 0}}.shares() == Percents{50, 50});
   CHECK(SplitVip{{kMain, 10, 60}}.shares() == Percents{90, 5, 5});
   CHECK(SplitVip{{kMain, 10, 60, 60}}.shares() == Percents{40, 20, 20, 20});
+}
+
+/// Each letter of `apps` names the Marathon app of one task.
+SplitVip marathon_vip(std::string_view apps, const Percents& labels) {
+  std::vector<std::string> prefixes;
+  for (const char app : apps) prefixes.push_back(app + std::string{".instance-"});
+  return SplitVip{labels, {}, prefixes};
+}
+
+TEST_CASE("canary: a rolling restart that changes the label concentrates no traffic") {
+  CHECK(marathon_vip("bbbb", {10, 10, 10, kMain}).shares() == Percents{25, 25, 25, 25});
+  CHECK(marathon_vip("bbbb", {100, kMain, kMain, kMain}).shares() == Percents{25, 25, 25, 25});
+  // A raise applies after the last old task.
+  CHECK(marathon_vip("aabb", {kMain, kMain, 0, 100}).shares() == Percents{50, 50, 0, 0});
+  CHECK(marathon_vip("aabb", {kMain, kMain, 100, 100}).shares() == Percents{0, 0, 50, 50});
+  CHECK(marathon_vip("abbb", {kMain, 30, 60, 60}).shares() == Percents{70, 10, 10, 10});
+}
+
+TEST_CASE("canary: a lower percentage applies from the first healthy new task") {
+  for (const long before : {50L, 100L, kMain}) {
+    CAPTURE(before);
+    SplitVip split = marathon_vip("abbb", {kMain, before, before, 0});
+    CHECK(split.shares() == Percents{100, 0, 0, 0});
+    split.edit(3, [](Task& one) { one.health = Health::unhealthy; });
+    CHECK(split.shares().at(1) >= 25);
+  }
+}
+
+TEST_CASE("canary: the tasks of another scheduler keep their labels, although they share a name") {
+  CHECK(SplitVip{{kMain, 10}, {}, {"web.", "web."}}.shares() == Percents{90, 10});
 }
 
 TEST_CASE("canary: the share does not depend on the numbers of tasks") {
