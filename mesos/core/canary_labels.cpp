@@ -29,7 +29,22 @@ std::optional<std::string_view> strip_canary_suffix(std::string_view key) {
   return key.substr(0, stem);
 }
 
+bool is_misspelled_canary(std::string_view key, std::string_view value) {
+  const std::string_view name = trim(key);
+  if (!equals_ignoring_case(name.substr(0, 4), "vip_") || !parse_canary_percent(value)) {
+    return false;
+  }
+  const bool is_correct = name == key && strip_canary_suffix(key);
+  return !is_correct && ascii_lower(name).find("canary") != std::string::npos;
+}
+
 CanaryLabels::CanaryLabels(const TaskInfo& info) : info_{info} {
+  if (!info.misspelled_canary_key.empty()) {
+    fallback_ = 0;
+    errors_.push_back("the task is only a standby, because the label " +
+                      in_quotes(info.misspelled_canary_key) +
+                      " is misspelled; use a key such as \"VIP_0_CANARY_PERCENT\"");
+  }
   for (const DeclaredPort& port : info.ports) {
     for (const KeyedValue& label : port.canaries) {
       check(label.key, label.value, find_keyed(port.vips, label.key) != nullptr);

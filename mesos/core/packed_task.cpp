@@ -66,11 +66,11 @@ void fields(Codec& codec, Is<TaskInfo> auto& info) {
   auto& [agent, name, discovery_name, pod_executor, state, has_health_check, healthy, network,
          ports, host_ports, chosen_vips, chosen_policies, vips, policies, container_mappings,
          status_mappings, addresses, edge_labels, single, first_status_running, first_status_ms,
-         canaries, chosen_canaries] = info;
+         canaries, chosen_canaries, misspelled_canary_key] = info;
   codec(name, discovery_name, pod_executor, state, has_health_check, healthy, network, ports,
         host_ports, chosen_vips, chosen_policies, vips, policies, container_mappings,
         status_mappings, addresses, edge_labels, single, first_status_running, first_status_ms,
-        canaries, chosen_canaries);
+        canaries, chosen_canaries, misspelled_canary_key);
 }
 template <class Codec>
 void fields(Codec& codec, Is<Endpoint> auto& endpoint) {

@@ -78,6 +78,10 @@ bool inherit_labels(const TaskInfo& pod, const std::vector<TaskInfo>& containers
   inherit_port_labels(pod.chosen_canaries, owns_all_ports, own, own.chosen_canaries);
   const auto has_vips = [](const DeclaredPort& port) { return !port.vips.empty(); };
   if (own.canaries.empty() && std::ranges::any_of(own.ports, has_vips)) own.canaries = pod.canaries;
+  if (own.misspelled_canary_key.empty() &&
+      (!own.chosen_vips.empty() || std::ranges::any_of(own.ports, has_vips))) {
+    own.misspelled_canary_key = pod.misspelled_canary_key;
+  }
   Labels labels = merged_labels(*own.edge_labels, *pod.edge_labels,
                                 owns_all_ports || (has_endpoints(own) && !has_routes));
   if (!labels.empty()) own.edge_labels = Shared{std::move(labels)};

@@ -120,6 +120,7 @@ struct TaskInfo {
   std::uint64_t first_status_ms = 0;      // Unix time of that status; 0 if unknown
   std::vector<KeyedValue> canaries = {};  // like `policies`
   std::vector<ChosenPolicy> chosen_canaries = {};
+  std::string misspelled_canary_key = {};  // of a label of the task or of a port
 };
 
 /// Adds policy groups, by group_key(). A network keeps the first group that was reported for it.

@@ -142,6 +142,10 @@ void TaskReader::read_port(dom::object port, std::size_t index, TaskInfo& info) 
   if (list(members[3], "labels", labels)) {
     each(labels, "port labels", kMaxLabels, [&](dom::object label, std::size_t) {
       const auto [key, value] = members_of(label, "key", "value");
+      if (is_misspelled_canary(as_text(key), as_text(value))) {
+        info.misspelled_canary_key = cut_text(as_text(key), kMaxText);
+        return;
+      }
       read_port_label(declared, as_text(key), as_text(value), index);
     });
   }
@@ -188,6 +192,10 @@ void TaskReader::read_port_label(DeclaredPort& port, std::string_view key, std::
   } else if (is_edge_label(key)) {
     complain("label_name",
              "the label " + in_quotes(key) + " on a port is ignored; move it to the app", index);
+  } else if (key == "CANARY_PERCENT") {  // it may be another program's, so it makes no standby
+    complain("label_name",
+             R"(the label "CANARY_PERCENT" is ignored; did you mean "VIP_0_CANARY_PERCENT"?)",
+             index);
   } else {
     check_spelling(key, value);
   }

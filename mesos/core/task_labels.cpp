@@ -77,6 +77,10 @@ bool is_task_label(std::string_view key) {
 TaskLabelError parse_task_label(std::string_view key, std::string_view value, TaskInfo& info) {
   if (is_single_label(key)) return parse_single_label(value, info);
   key = strip_aurora_prefix(key).substr(0, kMaxText);
+  if (is_misspelled_canary(key, value)) {
+    info.misspelled_canary_key = cut_text(key, kMaxText);
+    return {};
+  }
   if (key.size() < 3 || (key[0] != 'v' && key[0] != 'V')) return {};
   const std::string lower = ascii_lower(key);
   value = value.substr(0, kMaxVipValue + 1);

@@ -115,8 +115,9 @@ def test_canary_keeps_its_share_after_a_restart_without_mesos(site, has_saved_st
     assert 415 < site.connect(500)[MAIN] < 485
 
 
-def test_invalid_canary_is_reported_and_serves_only_without_the_main_app(site):
-    with master(task("web.1", MAIN), task("next.1", OTHER, VIP_0_CANARY_PERCENT="ten")):
+@pytest.mark.parametrize("label", [{"VIP_0_CANARY_PERCENT": "ten"}, {"VIP_0_CANARY": "5"}], ids=["value", "key"])
+def test_invalid_canary_is_reported_and_serves_only_without_the_main_app(site, label):
+    with master(task("web.1", MAIN), task("next.1", OTHER, **label)):
         site.start()
         assert site.connect(50) == {MAIN: 50}
         assert "VIP_0_CANARY_PERCENT" in run(MUSTER, "trace", "/next").stdout

@@ -38,6 +38,20 @@ TEST_CASE("an invalid canary label is reported, and makes the task a standby") {
         "0 vip_policy");
 }
 
+TEST_CASE("a misspelled canary key is reported, and makes the task a standby") {
+  for (const char* key : {"VIP_0_CANARY", "VIP_0_CANARY_PERCENTAGE", "VIP_0_CANARY-PERCENT",
+                          "VIP_0_CANARY_PERCENT ", " VIP_0_CANARY_PERCENT", "vip_port0_canary"}) {
+    CAPTURE(key);
+    CHECK(canary_of({{"VIP_0", "/web:80"}, {key, "5"}}) == "0 vip_policy");
+  }
+}
+
+TEST_CASE("other labels that mention a canary make no standby") {
+  CHECK(canary_of({{"VIP_CANARY", "/web-canary:80"}}) == "main");
+  CHECK(canary_of({{"VIP_0", "/web:80"}, {"canary", "true"}, {"canary_weight", "5"}}) == "main");
+  CHECK(canary_of({{"VIP_0", "/web:80"}, {"HAPROXY_0_CANARY_PERCENT", "5"}}) == "main");
+}
+
 TEST_CASE("canary labels accept spaces, a percent sign and any letter case") {
   CHECK(canary_of({{"VIP_0", "/web:80"}}) == "main");
   for (const char* value : {"10", " 10\r\n", "10%", "10 %", "010"}) {
