@@ -285,7 +285,7 @@ class PortReader {
 
   void apply_balance(std::string_view value) {
     if (value.empty()) return;
-    const auto balance = read_balance(value);
+    const auto balance = read_balance(value == "least_connections" ? "leastconn" : value);
     if (!balance) {
       return reject_value("BALANCE", value,
                           "an HAProxy balancing algorithm, such as leastconn or source");

@@ -117,7 +117,7 @@ bool take_policy_word(std::string_view word, VipPolicy& policy) {
     policy.spread = Spread::round_robin;
   } else if (word == "source_hash") {
     policy.spread = Spread::source_hash;
-  } else if (word == "least_connections") {
+  } else if (word == "least_connections" || word == "leastconn") {
     policy.spread = Spread::least_connections;
   } else if (word == "locality=none") {
     policy.locality = Locality::none;

@@ -75,6 +75,7 @@ TEST_CASE("edge rules: valid labels") {
       {{{"HAPROXY_GROUP", "internal , External"}}, "tcp :10000"},
       {{{"HAPROXY_GROUP", "internal"}, {"HAPROXY_0_GROUP", "external"}}, "tcp :10000"},
       {{{"HAPROXY_0_BALANCE", "leastconn"}}, "tcp :10000 leastconn"},
+      {{{"HAPROXY_0_BALANCE", "least_connections"}}, "tcp :10000 leastconn"},
       {{{"HAPROXY_0_BALANCE", "Source"}}, "tcp :10000 balance=source"},
       {{{"HAPROXY_0_VHOST", "a.org"}, {"HAPROXY_0_AUTH", "Our realm:bob:" + kGood}},
        "http :10000 a.org auth=Our realm/bob"},

@@ -171,6 +171,7 @@ TEST_CASE("a policy is words, each of which is refused alone") {
       {"source_hash,eject=off", {.spread = Spread::source_hash, .eject = false}},
       {"round_robin, affinity=10m, locality=zone",
        {.spread = Spread::round_robin, .locality = Locality::zone, .affinity_seconds = 600}},
+      {"leastconn", {.spread = Spread::least_connections}},
       {"random round_robin", {.spread = Spread::round_robin}},
       {"locality=node eject=off eject=on", {.locality = Locality::node}},
       {"affinity=1s", {.affinity_seconds = 1}},
