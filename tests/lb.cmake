@@ -12,6 +12,8 @@ muster_test(lb_io_test LABEL unit
     unit/lb/removed_slots_test.cpp
   DEPENDS muster::lb::io)
 
+muster_test(balancing_sim_test LABEL sim SOURCES sim/balancing_sim_test.cpp sim/loaded_vip.cpp DEPENDS muster::lb::core)
+
 muster_fuzzer(netns_fuzz muster::lb::core)
 
 # Tests the bpf driver's stub in every build: its symbols take precedence over the library's.
