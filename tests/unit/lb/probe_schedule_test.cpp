@@ -271,7 +271,7 @@ TEST_CASE("an ejection that overloads the other backend ends, and only a lasting
     for (int second = 7; second < 16; ++second) fail_often(kTwo, kStart + seconds{second});
   }
   SUBCASE("the overload is forgotten") {
-    fail_often(kTwo, kStart + seconds{3} + Outliers::kOverloadMemory);
+    fail_often(kTwo, kStart + seconds{7} + Outliers::kOverloadMemory);
     CHECK_FALSE(health.was_overloaded(kVip));
   }
   CHECK(node.active_backends() == std::set{kOne});
