@@ -9,7 +9,6 @@
 #include "base/assert.hpp"
 #include "base/external_vip.hpp"
 #include "cluster/core/join_deltas.hpp"
-#include "cluster/core/replaced_agents.hpp"
 #include "cluster/core/saved_state.hpp"
 
 namespace muster::cluster {
@@ -151,6 +150,7 @@ void Cluster::lead(bool after_gap) {
   const bool received_complete_state =
       drop_at_ && last_now_ >= *drop_at_ - kDropUnconfirmed + kSettle;
   adoption_ = Adoption{};
+  replaced_ = {};
   adoption_->takes_saved_tasks = !received_complete_state;
   settled_at_.reset();
   drop_at_.reset();
@@ -181,6 +181,7 @@ void Cluster::unconfirm() {
   drop_at_.reset();
   reported_ = {};
   removed_locally_.clear();
+  replaced_ = {};
   table_.unconfirm();
   reuse_.scan_on_next_start();
 }
@@ -369,6 +370,10 @@ ClusterDelta Cluster::on_timer(TimePoint now, WallTime wall) {
     }
   } else {
     join(delta, apply(reported_.take_ended(table_, now)));
+    if (const auto withheld = replaced_.take_expired(now); !withheld.empty()) {
+      join(delta, apply(withheld));
+      watch_completeness(now);
+    }
     if (settled_at_ && now >= *settled_at_) {
       settled_at_.reset();
       complete_ = true;
@@ -396,6 +401,7 @@ std::optional<TimePoint> Cluster::next_deadline() const {
   consider(local_agent_.next_deadline());
   if (!busy()) consider(reuse_.next_deadline());
   consider(drains_.next_deadline());
+  consider(replaced_.next_deadline());
   consider(remote_agents_.next_deadline());
   consider(leading() ? next_burial_ : reported_.next_deadline());
   if (wants_snapshot_) consider(asked_anew_ ? *asked_anew_ + kAskAnew : last_now_);
@@ -702,7 +708,7 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
     claims_.collect(others);
     for (const RecordWrite& write : others) removed_locally_.erase(write.key);
     join(delta, overrides_.empty() ? apply(others) : apply(overrides_.filter_published(others)));
-    join(delta, remove_replaced_agents(others));
+    join(delta, apply(replaced_.on_received(table_, others, published_agents_are_current_, now)));
     watch_completeness(now);
     return finish(std::move(delta));
   }
@@ -763,22 +769,6 @@ std::vector<RecordWrite> Cluster::settle_claims() {
     writes_.push_back(std::move(claim));
   }
   return writes;
-}
-
-/// On a follower, removes the unconfirmed agents whose successors are among `writes`.
-ClusterDelta Cluster::remove_replaced_agents(std::span<const RecordWrite> writes) {
-  if (!published_agents_are_current_ || table_.unconfirmed_agents() == 0) return {};
-  std::vector<Agent> published;
-  for (const RecordWrite& write : writes) {
-    if (write.key.kind != RecordKind::agent || !write.value) continue;
-    if (const auto agent = table_.agent(AgentId{write.key.id})) published.push_back(*agent);
-  }
-  const auto is_unconfirmed = [this](const AgentId& id) { return !table_.is_confirmed_agent(id); };
-  std::vector<RecordWrite> deletions;
-  for (const AgentId& id : replaced_agents(table_, published, is_unconfirmed)) {
-    deletions.push_back({{ShardKind::agent, id}, record_key(id), std::nullopt});
-  }
-  return apply(deletions);
 }
 
 void Cluster::watch_completeness(TimePoint now) {

@@ -170,6 +170,24 @@ TEST_CASE("a follower removes a saved agent when its successor is published") {
   CHECK_FALSE(follower.serves("old"));
 }
 
+TEST_CASE("a lagging peer does not bring back an agent that a follower has removed") {
+  const Observation former = snapshot_of({kFormer}, {make_task("old", "former")});
+  Replica follower{former};
+  follower.meet_observer({.withholds_saved_agents = true});
+  follower.receive(Replica{}.publish(snapshot_of({kSuccessor}, {})));
+  follower.receive(Replica{}.publish(former));
+  CHECK_FALSE(follower.serves("old"));
+
+  bool is_deleted = false;
+  SUBCASE("the agent's deletion follows") {
+    follower.receive({{shard_of(kFormer), record_key(kFormer.id), std::nullopt}});
+    is_deleted = true;
+  }
+  SUBCASE("the master lists both agents") {}
+  follower.run(ReplacedAgents::kLag);
+  CHECK(follower.serves("old") == !is_deleted);
+}
+
 TEST_CASE("a follower keeps its agent if a publisher of 0.7.0 publishes the predecessor") {
   Replica follower{snapshot_of({kSuccessor}, {make_task("new", "successor")})};
   follower.meet_observer(*parse_provenance("provisional leader 10.0.0.100:5050"));
