@@ -106,7 +106,7 @@ class BackendHealth {
   std::size_t ejected_count() const noexcept {
     return outliers_.resting() + probes_.ejected_count();
   }
-  /// Returns true for Outliers::kOverloadMemory after an ejection has overloaded other backends.
+  /// Returns true while repeated overloads delay the VIP's ejections for timeouts.
   bool was_overloaded(const Vip& vip) const { return outliers_.was_overloaded(vip); }
   /// Returns the VIPs to which connections have recently failed.
   std::set<Vip> suspect_vips() const;

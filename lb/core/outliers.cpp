@@ -65,8 +65,12 @@ bool Outliers::detect_overload(const Vip& vip, std::span<const Endpoint> active,
     if (!remaining) remaining = usual(known->second, backend, active, now);
     // An ejected backend gets no connections, so its count is used without decay.
     if (*remaining < std::max(past.failures, kThreshold)) continue;
-    Overload& overload = overloads_[vip];
-    overload = {now, std::clamp(overload.delay * 2, kFirstOverloadDelay, kMaxOverloadDelay)};
+    const auto [overload, is_first] = overloads_.try_emplace(vip);
+    const Duration doubled = overload->second.delay * 2;
+    overload->second.detected = now;
+    if (!is_first) {
+      overload->second.delay = std::clamp(doubled, kFirstOverloadDelay, kMaxOverloadDelay);
+    }
     return true;
   }
   return false;

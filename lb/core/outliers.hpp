@@ -30,9 +30,10 @@ class Outliers {
   static constexpr double kFactor = 4;
   static constexpr Duration kFirstRest{10'000};
   static constexpr Duration kMaxRest{300'000};
-  /// For kOverloadMemory after an overload, a backend must remain an outlier for a delay before it
-  /// is ejected. A full accept queue drains, whereas a fault persists. The busier the app, the
-  /// longer that takes, so the delay doubles with each further overload.
+  /// After a second overload within kOverloadMemory, a backend must remain an outlier for a delay
+  /// before it is ejected. A full accept queue drains, whereas a fault persists. The busier the
+  /// app, the longer that takes, so the delay doubles with each further overload. The first one
+  /// causes no delay, because a short outage of the network looks the same.
   static constexpr Duration kFirstOverloadDelay{5'000};
   static constexpr Duration kMaxOverloadDelay{80'000};
   static constexpr Duration kOverloadMemory{300'000};
@@ -48,7 +49,10 @@ class Outliers {
   /// Returns true, and records an overload, if most backends in service (`active`, sorted) now fail
   /// as often as an ejected one did. That ejection has only moved the load.
   bool detect_overload(const Vip& vip, std::span<const Endpoint> active, TimePoint now);
-  bool was_overloaded(const Vip& vip) const { return overloads_.contains(vip); }
+  /// Returns true while overloads delay the VIP's ejections.
+  bool was_overloaded(const Vip& vip) const {
+    return overloads_.contains(vip) && overloads_.at(vip).delay > Duration{0};
+  }
 
   /// `backends` (sorted) are those that `vip` has now: who comes in the place of another has no
   /// past.

@@ -95,7 +95,7 @@ void HealthMonitor::report_ejected(const Vip& vip, const Endpoint& backend,
 void HealthMonitor::report_overload(const Vip& vip) const {
   const Shared& shared = context_.shared;
   const std::string text = shared.table.label_of(vip) +
-                           ": ejections end early, because the remaining backends time out too; if "
+                           ": ejections are delayed, because the backends time out in turn; if "
                            "the app is overloaded, add instances or raise its listen backlog";
   spdlog::warn("lb: {}", text);
   if (shared.options.on_verdict) shared.options.on_verdict("back", text);

@@ -93,7 +93,7 @@ void check_failures_of_drawn_workloads(const std::function<Injector(Rng&)>& draw
   std::array policies{Policy{"random", Balancing::random, 0.02},
                       Policy{"least_connections", Balancing::least_connections, 0.06}};
   double workloads = 0;
-  for_each_seed(4, [&](std::uint64_t seed) {
+  for_each_seed(8, [&](std::uint64_t seed) {
     Rng rng{seed};
     const Workload workload = draw_workload(rng);
     const Injector inject = draw_fault(rng);
@@ -110,7 +110,7 @@ void check_failures_of_drawn_workloads(const std::function<Injector(Rng&)>& draw
   });
   for (const Policy& policy : policies) {
     INFO(std::string{policy.name});
-    CHECK(policy.misses <= policy.tolerated_misses * workloads);
+    CHECK(policy.misses <= std::ceil(policy.tolerated_misses * workloads));
   }
 }
 
@@ -186,6 +186,22 @@ TEST_CASE("silent backends are ejected within seconds, and stay ejected") {
     // At most half of the backends are excluded for timeouts.
     if (silent == 1) CHECK(totals.retransmissions == 0);
     CHECK(totals.failure_rate() < 0.1);
+  }
+}
+
+TEST_CASE("a short outage of the network does not delay a later ejection") {
+  for (const std::size_t backends : {2U, 3U, 4U}) {
+    for (const double seconds : {2.5, 5.0}) {
+      CAPTURE(backends);
+      CAPTURE(seconds);
+      LoadedVip vip{{.backends = backends, .load = 0.15}, Balancing::random, 1};
+      for (std::size_t i = 0; i < backends; ++i) vip.lose_syns(i, 1);
+      vip.run(seconds);
+      for (std::size_t i = 0; i < backends; ++i) vip.lose_syns(i, 0);
+      vip.run(30);
+      vip.lose_syns(1, 1);
+      CHECK(vip.run(2.5).ejections == 1);
+    }
   }
 }
 

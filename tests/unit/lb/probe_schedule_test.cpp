@@ -249,7 +249,7 @@ TEST_CASE("a backend that was ejected for timeouts must pass a probe before it i
   CHECK(is_active());
 }
 
-TEST_CASE("an ejection that overloads the other backend ends, and only a lasting fault ejects") {
+TEST_CASE("ejections that overload the other backend end, and then only a lasting fault ejects") {
   Node node;
   node.table.apply(tasks({added(backend("1", kOne)), added(backend("2", kTwo))}));
   node.listening_backends = {kOne, kTwo};
@@ -262,19 +262,21 @@ TEST_CASE("an ejection that overloads the other backend ends, and only a lasting
   fail_often(kOne, kStart);
   REQUIRE(node.active_backends() == std::set{kTwo});
   CHECK(health.failures(kVip) == std::map<Endpoint, FailureCause>{{kOne, FailureCause::outlier}});
+  for (int second = 3; second < 5; ++second) fail_often(kTwo, kStart + seconds{second});
+  REQUIRE(node.active_backends() == std::set{kOne});
   CHECK_FALSE(health.was_overloaded(kVip));
-  for (int second = 3; second < 7; ++second) fail_often(kTwo, kStart + seconds{second});
+  for (int second = 6; second < 9; ++second) fail_often(kOne, kStart + seconds{second});
   CHECK(node.active_backends() == std::set{kOne, kTwo});
   CHECK(health.was_overloaded(kVip));
 
   SUBCASE("the fault lasts") {
-    for (int second = 7; second < 16; ++second) fail_often(kTwo, kStart + seconds{second});
+    for (int second = 9; second < 16; ++second) fail_often(kOne, kStart + seconds{second});
   }
   SUBCASE("the overload is forgotten") {
-    fail_often(kTwo, kStart + seconds{7} + Outliers::kOverloadMemory);
+    fail_often(kOne, kStart + seconds{9} + Outliers::kOverloadMemory);
     CHECK_FALSE(health.was_overloaded(kVip));
   }
-  CHECK(node.active_backends() == std::set{kOne});
+  CHECK(node.active_backends() == std::set{kTwo});
 }
 
 TEST_CASE("only probes eject a backend that network policy protects") {
