@@ -31,19 +31,30 @@ std::optional<std::string_view> strip_canary_suffix(std::string_view key) {
 
 bool is_misspelled_canary(std::string_view key, std::string_view value) {
   const std::string_view name = trim(key);
-  if (!equals_ignoring_case(name.substr(0, 4), "vip_") || !parse_canary_percent(value)) {
-    return false;
-  }
-  const bool is_correct = name == key && strip_canary_suffix(key);
-  return !is_correct && ascii_lower(name).find("canary") != std::string::npos;
+  if (!equals_ignoring_case(name.substr(0, 3), "vip") || !parse_canary_percent(value)) return false;
+  if (name == key && strip_canary_suffix(key)) return false;
+  std::string letters = ascii_lower(name.substr(3, kMaxText));
+  std::erase_if(letters, [](char c) { return c == '_' || c == '-' || c == ' '; });
+  constexpr std::string_view kCanary = "canary";
+  const std::size_t position = letters.rfind(kCanary);
+  if (position == std::string::npos) return false;
+  const std::string_view vip = std::string_view{letters}.substr(0, position);
+  const bool names_vip =
+      vip.starts_with("port") || (!vip.empty() && vip.find_first_not_of("0123456789") == vip.npos);
+  return names_vip &&
+         std::string_view{"percentage"}.starts_with(letters.substr(position + kCanary.size()));
 }
 
 CanaryLabels::CanaryLabels(const TaskInfo& info) : info_{info} {
   if (!info.misspelled_canary_key.empty()) {
-    fallback_ = 0;
-    errors_.push_back("the task is only a standby, because the label " +
-                      in_quotes(info.misspelled_canary_key) +
-                      " is misspelled; use a key such as \"VIP_0_CANARY_PERCENT\"");
+    const auto has_label = [](const auto& owner) { return !owner.canaries.empty(); };
+    const bool has_correct_label = has_label(info) || !info.chosen_canaries.empty() ||
+                                   std::ranges::any_of(info.ports, has_label);
+    if (!has_correct_label) fallback_ = 0;
+    errors_.push_back(
+        (has_correct_label ? "the label " : "the task is only a standby, because the label ") +
+        in_quotes(info.misspelled_canary_key) +
+        " is misspelled; use a key such as \"VIP_0_CANARY_PERCENT\"");
   }
   for (const DeclaredPort& port : info.ports) {
     for (const KeyedValue& label : port.canaries) {
