@@ -52,9 +52,7 @@ class BackendRows {
     bool has_endpoint = false;
     const auto is_this_vip = [this](const VipLabel& label) { return vip_label(label) == label_; };
     for (const TaskPort& port : task.ports) {
-      const auto label = std::ranges::find_if(port.vips, is_this_vip);
-      if (label == port.vips.end()) continue;
-      declared_ = &*label;
+      if (std::ranges::none_of(port.vips, is_this_vip)) continue;
       for (const Endpoint& endpoint : port.endpoints) {
         has_endpoint = true;
         if (endpoint.address.family() != vip_.vip.endpoint.address.family()) continue;
@@ -109,7 +107,7 @@ class BackendRows {
     row.connections = backend.connections;
     row.share = backend.share;
     if (backend.open_connections) row.open_connections = *backend.open_connections;
-    const auto percent = vip_.canary_percent ? canary_percent_of(*task, *declared_) : std::nullopt;
+    const auto percent = backend.canary_percent;
     if (percent > 0) row.why += ", canary";
     if (backend.host_endpoint) row.why += ", published on " + to_string(*backend.host_endpoint);
     row.last_resort = is_last_resort(backend);
@@ -152,7 +150,6 @@ class BackendRows {
   const lb::Balancer::VipStatus& vip_;
   const NodeFindings& node_;
   std::string label_;
-  const VipLabel* declared_ = nullptr;  // by any of the tasks
   bool is_static_ = false;
   std::map<Endpoint, const Task*> unmatched_;
   Rows rows_;

@@ -16,6 +16,7 @@ VipStatus planned_status(const VipTable& table, const Vip& vip) {
   const auto starting = table.slow_start().starting(vip);
   const auto standby = table.standby(vip);
   const auto host_endpoints = table.host_endpoints(vip);
+  const auto percents = table.canary_percents(vip);
   auto faults = table.faults(vip);
   for (const auto& [endpoint, weight] : service->backends) {
     const VipTable::Fault& fault = faults[endpoint];
@@ -30,6 +31,7 @@ VipStatus planned_status(const VipTable& table, const Vip& vip) {
                                .last_resort = fault.last_resort,
                                .fails = fault.failure.has_value(),
                                .refuses = fault.refuses()});
+    if (percents.contains(endpoint)) status.backends.back().canary_percent = percents.at(endpoint);
     if (const auto host = host_endpoints.find(endpoint); host != host_endpoints.end()) {
       status.backends.back().host_endpoint = host->second;
     }

@@ -31,6 +31,7 @@ struct VipStatus {
     bool refuses = false;      // the former
     double share = 0;          // of this node's new connections, from 0 to 1
     std::optional<std::uint64_t> open_connections = {};  // only with least_connections
+    std::optional<std::uint8_t> canary_percent = {};     // that applies to its app
   };
   std::vector<B> backends;
   /// New connections since the daemon started, including those to former backends. The counts of

@@ -108,6 +108,9 @@ class VipTable final : private BackendHealth::Declarations {
   /// (VipPolicy::locality) or because of a canary label; sorted.
   std::vector<Endpoint> standby(const Vip& vip) const;
 
+  /// Returns the percentage that applies to each backend of a canary or a standby.
+  std::map<Endpoint, std::uint8_t> canary_percents(const Vip& vip) const;
+
   struct Fault {
     bool host_down = false;
     bool last_resort = false;

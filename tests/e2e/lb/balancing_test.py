@@ -115,6 +115,14 @@ def test_canary_keeps_its_share_after_a_restart_without_mesos(site, has_saved_st
     assert 415 < site.connect(500)[MAIN] < 485
 
 
+def test_canary_stays_a_standby_until_its_last_old_task_has_stopped(site):
+    instance = "next.instance-42b1b490-0777-11f2-826c-5b84132b974%d._app.1"
+    with master(task("web.1", MAIN), task(instance % 1, OTHER, VIP_0_CANARY_PERCENT="0"), task(instance % 2, THIRD, VIP_0_CANARY_PERCENT="100")):
+        site.start()
+        assert site.connect(50) == {MAIN: 50}
+        assert run(MUSTER, "vip", "11.0.0.1:80").stdout.count("a canary label") == 2
+
+
 @pytest.mark.parametrize("label", [{"VIP_0_CANARY_PERCENT": "ten"}, {"VIP_0_CANARY": "5"}], ids=["value", "key"])
 def test_invalid_canary_is_reported_and_serves_only_without_the_main_app(site, label):
     with master(task("web.1", MAIN), task("next.1", OTHER, **label)):
