@@ -44,6 +44,7 @@ void BackendHealth::probe_protected(const Vip& vip, const Endpoint& backend, Tim
 ProbeSchedule::Outcome BackendHealth::record_probe(const Vip& vip, const Endpoint& backend,
                                                    ProbeResult result, TimePoint now) {
   outages_.record_probe(vip, backend, result, now);
+  if (result == ProbeResult::accepted) outliers_.record_accepted(vip, backend, now);
   const ProbeSchedule::Outcome outcome = probes_.record(vip, backend, result, now);
   if (outcome == ProbeSchedule::Outcome::ejected) {
     outliers_.forget(vip, backend);

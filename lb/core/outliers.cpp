@@ -65,15 +65,30 @@ bool Outliers::detect_overload(const Vip& vip, std::span<const Endpoint> active,
     if (!remaining) remaining = usual(known->second, backend, active, now);
     // An ejected backend gets no connections, so its count is used without decay.
     if (*remaining < std::max(past.failures, kThreshold)) continue;
-    const auto [overload, is_first] = overloads_.try_emplace(vip);
-    const Duration doubled = overload->second.delay * 2;
-    overload->second.detected = now;
-    if (!is_first) {
-      overload->second.delay = std::clamp(doubled, kFirstOverloadDelay, kMaxOverloadDelay);
-    }
+    // Unlike a silent backend, an overloaded one accepts some connections.
+    const auto has_accepted = [&](const auto& other) {
+      return now - other.second.accepted < kHalfLife &&
+             std::ranges::binary_search(active, other.first);
+    };
+    if (std::ranges::any_of(known->second, has_accepted)) record_overload(vip, now);
     return true;
   }
   return false;
+}
+
+void Outliers::record_overload(const Vip& vip, TimePoint now) {
+  const auto [entry, is_first] = overloads_.try_emplace(vip);
+  Overload& overload = entry->second;
+  overload.detected = now;
+  if (is_first) return;
+  overload.delay = std::clamp(overload.delay * 2, kFirstOverloadDelay, kMaxOverloadDelay);
+}
+
+void Outliers::record_accepted(const Vip& vip, const Endpoint& backend, TimePoint now) {
+  const auto known = vips_.find(vip);
+  if (known == vips_.end()) return;
+  const auto past = known->second.find(backend);
+  if (past != known->second.end()) past->second.accepted = now;
 }
 
 void Outliers::retain(const Vip& vip, std::span<const Endpoint> backends) {

@@ -46,8 +46,12 @@ class Outliers {
   bool failed(const Vip& vip, const Endpoint& backend, std::span<const Endpoint> others,
               TimePoint now, bool is_confirmed = false);
 
-  /// Returns true, and records an overload, if most backends in service (`active`, sorted) now fail
-  /// as often as an ejected one did. That ejection has only moved the load.
+  /// Records that the backend has accepted a probe.
+  void record_accepted(const Vip& vip, const Endpoint& backend, TimePoint now);
+
+  /// Returns true if most backends in service (`active`, sorted) now fail as often as an ejected
+  /// one did, so that its ejection does not help. If they also accept probes, it records an
+  /// overload.
   bool detect_overload(const Vip& vip, std::span<const Endpoint> active, TimePoint now);
   /// Returns true while overloads delay the VIP's ejections.
   bool was_overloaded(const Vip& vip) const {
@@ -86,6 +90,7 @@ class Outliers {
   struct Past {
     double failures = 0;  // as of `counted`
     TimePoint counted{};
+    TimePoint accepted{};                 // when it last accepted a probe
     TimePoint outlier_since{};            // it has been an outlier, and kept failing, since then
     Duration rest{0};                     // the last one's length
     std::optional<TimePoint> since = {};  // set: it rests
@@ -97,6 +102,7 @@ class Outliers {
     Duration delay{0};
   };
 
+  void record_overload(const Vip& vip, TimePoint now);
   static double failures(const Past& past, TimePoint now);
   double usual(const Backends& pasts, const Endpoint& but, std::span<const Endpoint> others,
                TimePoint now) const;

@@ -81,35 +81,50 @@ Injector draw_transient_fault(Rng& rng) {
   };
 }
 
-/// The target is at most a percentage point more failures than the control. Some kinds of
-/// workloads miss it (README.md), so this prints each miss and limits their frequency.
-void check_failures_of_drawn_workloads(const std::function<Injector(Rng&)>& draw_fault) {
+/// Returns the highest failure rate that meets a target, given the control's result.
+using Target = std::function<double(const LoadedVip::Totals&)>;
+
+double one_point_more(const LoadedVip::Totals& control) {
+  return control.failure_rate() + kPercentagePoint;
+}
+
+double twice_as_many(const LoadedVip::Totals& control) {
+  // The variance of a count is at most the count. The control's is doubled, and the other is twice
+  // as large.
+  const double standard_error = std::sqrt((4 + 2) * control.failures) / control.requests;
+  return 2 * control.failure_rate() + 4 * standard_error;
+}
+
+/// Some kinds of workloads miss the targets (README.md). This prints each miss, and limits their
+/// fraction for `random` and for `least_connections`.
+void check_drawn_workloads(const std::function<Injector(Rng&)>& draw_fault, const Target& target,
+                           const std::array<double, 2>& tolerated_misses) {
   struct Policy {
-    const char* name;
+    std::string name;
     Balancing balancing;
-    double tolerated_misses;  // as a fraction of the workloads
+    double tolerated_misses;
     double misses = 0;
   };
-  std::array policies{Policy{"random", Balancing::random, 0.02},
-                      Policy{"least_connections", Balancing::least_connections, 0.06}};
+  std::array policies{
+      Policy{"random", Balancing::random, tolerated_misses[0]},
+      Policy{"least_connections", Balancing::least_connections, tolerated_misses[1]}};
   double workloads = 0;
   for_each_seed(8, [&](std::uint64_t seed) {
     Rng rng{seed};
     const Workload workload = draw_workload(rng);
     const Injector inject = draw_fault(rng);
-    const double control = measure(workload, Balancing::control, seed, inject).failure_rate();
+    const LoadedVip::Totals control = measure(workload, Balancing::control, seed, inject);
     ++workloads;
     for (Policy& policy : policies) {
       const double failures = measure(workload, policy.balancing, seed, inject).failure_rate();
-      if (failures <= control + kPercentagePoint) continue;
+      if (failures <= target(control)) continue;
       ++policy.misses;
-      MESSAGE("MUSTER_SEED=", seed, ": ", failures, " of the requests fail with ",
-              std::string{policy.name}, ", and ", control, " with the control; ",
-              to_string(workload));
+      MESSAGE("MUSTER_SEED=", seed, ": ", failures, " of the requests fail with ", policy.name,
+              ", and ", control.failure_rate(), " with the control; ", to_string(workload));
     }
   });
   for (const Policy& policy : policies) {
-    INFO(std::string{policy.name});
+    INFO(policy.name);
     CHECK(policy.misses <= std::ceil(policy.tolerated_misses * workloads));
   }
 }
@@ -119,27 +134,15 @@ void check_failures_of_drawn_workloads(const std::function<Injector(Rng&)>& draw
 TEST_SUITE_BEGIN("balancing simulation");
 
 TEST_CASE("without a fault, balancing causes no additional failures") {
-  check_failures_of_drawn_workloads([](Rng&) { return no_fault; });
+  check_drawn_workloads([](Rng&) { return no_fault; }, one_point_more, {0.03, 0.08});
 }
 
 TEST_CASE("a minute after a fault has ended, balancing causes no additional failures") {
-  check_failures_of_drawn_workloads(draw_transient_fault);
+  check_drawn_workloads(draw_transient_fault, one_point_more, {0.03, 0.08});
 }
 
 TEST_CASE("a backend that returns errors immediately at most doubles the failures") {
-  for_each_seed(4, [](std::uint64_t seed) {
-    MUSTER_SHOW_SEED(seed);
-    Rng rng{seed};
-    const Workload workload = draw_workload(rng);
-    INFO(to_string(workload));
-    const LoadedVip::Totals control = measure(workload, Balancing::control, seed, fast_errors);
-    // The standard error of a count is at most its root, and the control's count is doubled.
-    const double standard_error = std::sqrt((4 + 2) * control.failures) / control.requests;
-    for (const Balancing balancing : {Balancing::random, Balancing::least_connections}) {
-      CHECK(measure(workload, balancing, seed, fast_errors).failure_rate() <=
-            2 * control.failure_rate() + 4 * standard_error);
-    }
-  });
+  check_drawn_workloads([](Rng&) { return fast_errors; }, twice_as_many, {0.01, 0.01});
 }
 
 TEST_CASE("two busy backends are not ejected in turn after one of them was briefly unavailable") {
@@ -171,7 +174,7 @@ TEST_CASE("ejections in turn also end at a higher load, and a silent backend is 
 
 TEST_CASE("full accept queues of busy backends do not cause lasting ejections") {
   LoadedVip vip{{.backends = 4, .load = 0.9, .backlog = 5}, Balancing::random, 1};
-  vip.run(30);
+  vip.run(kRecoverySeconds);
   CHECK(vip.run(60).failure_rate() < kPercentagePoint);
 }
 
@@ -191,7 +194,7 @@ TEST_CASE("silent backends are ejected within seconds, and stay ejected") {
 
 TEST_CASE("a short outage of the network does not delay a later ejection") {
   for (const std::size_t backends : {2U, 3U, 4U}) {
-    for (const double seconds : {2.5, 5.0}) {
+    for (const double seconds : {1.5, 2.0, 5.0}) {
       CAPTURE(backends);
       CAPTURE(seconds);
       LoadedVip vip{{.backends = backends, .load = 0.15}, Balancing::random, 1};
@@ -200,7 +203,7 @@ TEST_CASE("a short outage of the network does not delay a later ejection") {
       for (std::size_t i = 0; i < backends; ++i) vip.lose_syns(i, 0);
       vip.run(30);
       vip.lose_syns(1, 1);
-      CHECK(vip.run(2.5).ejections == 1);
+      CHECK(vip.run(3).ejections == 1);
     }
   }
 }

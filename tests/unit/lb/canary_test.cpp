@@ -156,6 +156,24 @@ TEST_CASE("canary: a standby serves only while no task of the main app can") {
   CHECK(split.shares() == Percents{100, 0, 0, 0});
 }
 
+TEST_CASE("canary: a main app that is silent again and again is no overload, and fails over") {
+  SplitVip split{{kMain, kMain, 0}};
+  BackendHealth& health = split.table.health();
+  for (int outage = 1; outage <= 3; ++outage) {
+    CAPTURE(outage);
+    split.now += Duration{60'000};
+    for (const std::size_t index : {0U, 0U, 1U, 1U, 1U}) {
+      health.record_failure(split.vip, SplitVip::backend(index), split.now);
+    }
+    CHECK(split.shares() == Percents{0, 0, 100});
+    split.table.advance(split.now + Duration{30'000});
+    for (const auto& [vip, backend] : health.take_due_probes(split.now + Duration{30'000})) {
+      health.record_probe(vip, backend, ProbeResult::accepted, split.now + Duration{30'000});
+    }
+    REQUIRE(split.shares() == Percents{50, 50, 0});
+  }
+}
+
 TEST_CASE("canary: one lost SYN does not fail over, and other VIPs keep their ejection rules") {
   SplitVip standby{{kMain, 0}};
   standby.probe(0, ProbeResult::accepted);
