@@ -156,22 +156,29 @@ TEST_CASE("canary: a standby serves only while no task of the main app can") {
   CHECK(split.shares() == Percents{100, 0, 0, 0});
 }
 
-TEST_CASE("canary: a main app that is silent again and again is no overload, and fails over") {
+TEST_CASE("canary: outages of the network are no overloads, and delay no later failover") {
   SplitVip split{{kMain, kMain, 0}};
   BackendHealth& health = split.table.health();
-  for (int outage = 1; outage <= 3; ++outage) {
-    CAPTURE(outage);
-    split.now += Duration{60'000};
-    for (const std::size_t index : {0U, 0U, 1U, 1U, 1U}) {
+  const auto fail = [&](std::size_t index, int times) {
+    for (int i = 0; i < times; ++i) {
       health.record_failure(split.vip, SplitVip::backend(index), split.now);
     }
-    CHECK(split.shares() == Percents{0, 0, 100});
-    split.table.advance(split.now + Duration{30'000});
-    for (const auto& [vip, backend] : health.take_due_probes(split.now + Duration{30'000})) {
-      health.record_probe(vip, backend, ProbeResult::accepted, split.now + Duration{30'000});
+  };
+  for (int outage = 0; outage < 2; ++outage) {
+    fail(0, 2);
+    fail(1, 2);
+    fail(2, 10);
+    split.now += Duration{60'000};
+    split.table.advance(split.now);
+    for (const auto& [vip, backend] : health.take_due_probes(split.now)) {
+      health.record_probe(vip, backend, ProbeResult::accepted, split.now);
     }
     REQUIRE(split.shares() == Percents{50, 50, 0});
+    split.now += Duration{10'000};
   }
+  fail(0, 2);
+  fail(1, 2);
+  CHECK(split.shares() == Percents{0, 0, 100});
 }
 
 TEST_CASE("canary: one lost SYN does not fail over, and other VIPs keep their ejection rules") {
