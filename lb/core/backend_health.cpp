@@ -15,7 +15,7 @@ bool BackendHealth::record_failure(const Vip& vip, const Endpoint& backend, Time
     probe_protected(vip, backend, now);
     return false;
   }
-  probes_.request(vip, backend);  // the probe tells a refusal from a timeout
+  probes_.request(vip, backend);  // the probe distinguishes a refusal from a timeout
   end_ejections_on_overload(vip, now);
   return declarations_.ejects_for_timeouts(vip) && outliers_.failed(vip, backend, usable, now);
 }

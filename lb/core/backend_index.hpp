@@ -18,8 +18,8 @@
 
 namespace muster::lb {
 
-/// Indexes the endpoints of tasks by their VIP labels. A change of a task costs only as much as the
-/// lists of its own labels.
+/// Indexes the endpoints of tasks by their VIP labels. A change of a task touches only the lists of
+/// the labels that it declares.
 class BackendIndex {
  public:
   /// The fields that many tasks have in common. They are stored once.
@@ -72,7 +72,7 @@ class BackendIndex {
 
   /// Returns true if clients can be sent to the offer's endpoint, which must be set.
   bool is_usable(const Offer& offer) const;
-  /// A reference to a list stays valid until the listener has been told of its removal.
+  /// A reference to a list stays valid until the listener returns from LabelEvent::removed.
   const OffersByLabel& by_label() const noexcept { return offers_; }
 
  private:

@@ -14,8 +14,8 @@
 // 3. `desired` makes the `Service` of one VIP: it takes the offers to its owner, chooses
 //    those that can serve (`select`: health, host, zone), leaves out those that do not answer
 //    (`BackendHealth`), and lets new ones begin slowly (`SlowStart`).
-// 4. `apply` says which VIPs may have changed. The caller asks for those alone, and compares them
-//    with the kernel.
+// 4. `apply` returns the VIPs that may have changed. The caller compares only those with the
+//    kernel.
 //
 // A VIP exists as long as a task declares it, also without a backend that can serve: connections
 // are then refused at once, where an address that nobody serves would let them hang.
@@ -48,8 +48,8 @@ namespace muster::lb {
 
 /// The Vips this node should serve, kept up to date by deltas: the cost is what changed.
 ///
-/// A Vip is there while a task declares it; a named one also needs an address from `vips`. It is
-/// there even if no task of it is fit, so that it refuses at once rather than hangs.
+/// A VIP exists while a task declares it. A named one also needs an allocated address. Without a
+/// usable task, the VIP refuses connections immediately, so that clients do not hang.
 class VipTable final : private BackendHealth::Declarations {
  public:
   static constexpr std::size_t kMaxVips = VipAddresses::kMaxVips;

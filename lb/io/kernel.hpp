@@ -26,8 +26,8 @@ namespace muster::lb {
 namespace asio = boost::asio;
 
 inline constexpr Duration kFirstBackoff{100};
-/// How long Balancer::apply() and each following step may hold the control thread. A step that has
-/// begun takes some 2 ms more.
+/// How long Balancer::apply() and each following step may hold the control thread. A running step
+/// can exceed this by about 2 ms.
 inline constexpr Duration kSlice{3};
 
 /// What all kernels of a Balancer have in common: what is wanted, and who hears of trouble.

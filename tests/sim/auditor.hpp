@@ -15,7 +15,7 @@ namespace muster::testing {
 /// Checks the safety invariants for one run of one daemon:
 ///
 /// 1. It does not revive a task that it knew had ended.
-/// 2. Once it has current state, none of its VIPs leads to another app's endpoint.
+/// 2. Once it has current state, it routes no VIP to another app's endpoint.
 /// 3. It does not drop a running task.
 class Auditor {
  public:

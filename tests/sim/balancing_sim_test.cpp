@@ -81,7 +81,7 @@ Injector draw_transient_fault(Rng& rng) {
   };
 }
 
-/// Returns the highest failure rate that meets a target, given the control's result.
+/// Returns the highest failure rate that a target allows, given the control's result.
 using Target = std::function<double(const LoadedVip::Totals&)>;
 
 double one_point_more(const LoadedVip::Totals& control) {

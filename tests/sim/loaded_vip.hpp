@@ -25,7 +25,7 @@ struct Workload {
   std::size_t workers = 1;    // the concurrent requests of a backend
   std::size_t backlog = 128;  // a backend drops SYNs while this many connections wait
   double timeout_seconds = 10;
-  std::size_t burst = 0;  // the requests that one node sends at once, every kBurstSeconds
+  std::size_t burst = 0;  // the simultaneous requests of one node, every kBurstSeconds
   std::size_t pool = 0;   // the idle, long-lived connections of each node
 
   static constexpr double kBurstSeconds = 15;
