@@ -2,7 +2,7 @@ muster_test(mesos_core_test LABEL unit PARSERS
   SOURCES unit/mesos/agent_state_test.cpp unit/mesos/many_tasks_test.cpp unit/mesos/master_state_test.cpp unit/mesos/ports_test.cpp unit/mesos/recordio_test.cpp unit/mesos/schedulers_test.cpp
     unit/mesos/snapshot_test.cpp unit/mesos/text_test.cpp unit/mesos/undeclared_ports_test.cpp unit/mesos/canary_labels_test.cpp unit/mesos/vip_label_test.cpp unit/mesos/zookeeper_test.cpp
     unit/mesos/label_hints_test.cpp unit/mesos/leader_monitor_test.cpp unit/mesos/single_label_test.cpp unit/mesos/task_identity_test.cpp
-    unit/mesos/marathon_id_test.cpp unit/mesos/pod_labels_test.cpp unit/mesos/hidden_task_detector_test.cpp
+    unit/mesos/marathon_id_test.cpp unit/mesos/pod_labels_test.cpp unit/mesos/hidden_task_detector_test.cpp unit/mesos/usage_summary_test.cpp
   DEPENDS muster::mesos::core muster_histories)
 muster_test(mesos_io_test LABEL unit THREADS
   SOURCES unit/mesos/agent_poller_test.cpp unit/mesos/connect_test.cpp unit/mesos/observer_poll_test.cpp unit/mesos/observer_test.cpp

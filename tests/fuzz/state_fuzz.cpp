@@ -5,6 +5,7 @@
 #include "base/assert.hpp"
 #include "mesos/core/agent_state.hpp"
 #include "mesos/core/snapshot.hpp"
+#include "mesos/core/usage_summary.hpp"
 
 using namespace muster;
 using namespace muster::mesos;
@@ -32,6 +33,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   check(parse_state(json));
   check(parse_get_state(json));
   check(parse_agent_state(json, {}));
+  if (const auto summary = UsageSummary::parse(json)) summary->shows_usage({}, {});
   // One input for both answers: half of it each.
   check(parse_agent_get_state(json, json, {}));
   check(parse_agent_get_state(json.substr(0, size / 2), json.substr(size / 2), {}));

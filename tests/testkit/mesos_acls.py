@@ -20,9 +20,7 @@ class AclHandler(Handler):
         if self.path == "/redirect":
             self.respond(307, headers={"Location": f"//{master.endpoint}"})
         elif self.path == "/state-summary":
-            agents = [{"used_resources": {"cpus": 0.1 * len(master.tasks_on(agent)) + master.other_tenants_cpus, "mem": 0.0}} for agent in master.registered]
-            frameworks = [{"used_resources": {"cpus": 0.1 * len(master.tasks_of(framework)), "mem": 0.0}} for framework in master.visible_frameworks()]
-            self.respond(master.summary_status, {"slaves": agents, "frameworks": frameworks} if master.summary_status == 200 else "")
+            self.respond(master.summary_status, master.summary() if master.summary_status == 200 else "")
         else:
             self.respond(404)
 
@@ -67,6 +65,7 @@ class AclMaster(Server):
         self.view_frameworks = False  # view_tasks implies it
         self.other_tenants_cpus = 0.0  # used on each agent by frameworks that are never visible
         self.summary_status = 200
+        self.is_summary_anonymous = False  # as with only --authenticate_http_readwrite; it then lists no framework
         self.id, self.endpoint = str(uuid.uuid4()), "%s:%d" % address
         self.streams: list[queue.SimpleQueue[Json | None]] = []  # one for each subscription since the last failover
         super().__init__(address, AclHandler)
@@ -90,6 +89,17 @@ class AclMaster(Server):
                 "get_frameworks": {"frameworks": self.visible_frameworks()},
                 "get_agents": {"agents": [self.visible_agent(agent) for agent in self.registered],
                                "recovered_agents": [agent["agent_info"] for agent in self.recovered]}}
+
+    def summary(self) -> Json:
+        def agent_entry(agent: Json) -> Json:
+            tasks = self.tasks_on(agent)
+            ids = {task["framework_id"]["value"] for task in tasks} | ({"other-tenant"} if self.other_tenants_cpus else set())
+            return {"used_resources": {"cpus": 0.1 * len(tasks) + self.other_tenants_cpus, "mem": 0.0}, "framework_ids": sorted(ids)}
+
+        frameworks = [] if self.is_summary_anonymous else self.visible_frameworks()
+        return {"slaves": [agent_entry(agent) for agent in self.registered],
+                "frameworks": [{"id": framework["framework_info"]["id"]["value"],
+                                "used_resources": {"cpus": 0.1 * len(self.tasks_of(framework)), "mem": 0.0}} for framework in frameworks]}
 
     def publish(self, event: Json | None) -> None:
         """None closes the streams."""

@@ -131,6 +131,23 @@ def test_idle_visible_framework_is_trusted(node, master, other_tenants_cpus, sum
     assert node.log().count("GET /state-summary has failed") == warnings
 
 
+def test_summary_that_hides_the_framework_keeps_its_hidden_tasks_but_not_its_ended_ones(node, master):
+    master.other_tenants_cpus, master.is_summary_anonymous = 1, True
+    start(node)
+    wait_until_current(node, TASKS)
+    master.view_tasks, master.view_frameworks = False, True
+    resubscribe(node, master)
+    wait_for_report(node)
+    assert backends(node) == TASKS
+
+    master.view_tasks = True
+    resubscribe(node, master)
+    wait_until_current(node, TASKS)
+    master.tasks = []
+    resubscribe(node, master)
+    wait_until_current(node, 0)
+
+
 def test_agent_supplies_the_tasks_that_the_master_hides(node, master):
     address = "10.77.0.1"
     ip(f"address add {address}/24 dev eth0")
