@@ -23,8 +23,7 @@ std::string mesos_outage_reason(const mesos::Observer::Status* master, const Gos
     if (master->blind) return master->last_error;
     if (!master->last_error.empty()) return "cannot reach a Mesos master: " + master->last_error;
     // During an outage, nodes take turns as the standby. A new attempt does not end the outage.
-    const bool is_connected = master->state == "subscribed" || master->state == "polling";
-    if (!is_connected && gossip != nullptr && !gossip->is_publisher &&
+    if (!is_open(master->state) && gossip != nullptr && !gossip->is_publisher &&
         gossip->publisher_has_no_master) {
       return publisher_outage_text(gossip->publisher);
     }

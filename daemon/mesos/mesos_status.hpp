@@ -16,7 +16,7 @@ class GossipModule;
 
 /// Returns false if another node connects to the master for this one.
 inline bool is_active(const mesos::Observer::Status& master) {
-  return !master.state.empty() && master.state != "idle";
+  return master.state != mesos::SessionState::idle;
 }
 
 /// Explains a publisher without Mesos updates. A follower cannot distinguish the two causes.

@@ -97,7 +97,7 @@ std::vector<Finding> check_all(const Inputs& in) {
 Inputs healthy() {
   Inputs in;
   in.cluster.complete = true;
-  in.master.state = "idle";
+  in.master.state = mesos::SessionState::idle;
   in.master.access_error.clear();
   in.gossip->publisher_live_for = minutes{1};
   in.agent->state = "polling";
@@ -120,7 +120,7 @@ TEST_CASE("a healthy node has no problem") {
   Inputs alone = healthy();  // without gossip, the node connects to the master
   alone.gossip.reset();
   alone.agent.reset();
-  alone.master.state = "subscribed";
+  alone.master.state = mesos::SessionState::subscribed;
   alone.master.last_event = kStart - seconds{15};
   CHECK(check_all(alone).empty());
 
@@ -128,7 +128,7 @@ TEST_CASE("a healthy node has no problem") {
   first.gossip->alive = 1;
   first.gossip->publisher.clear();
   first.gossip->is_publisher = true;
-  first.master.state = "polling";
+  first.master.state = mesos::SessionState::polling;
   first.master.last_event = kStart - minutes{2};
   first.master.poll_interval = minutes{2};
   CHECK(check_all(first).empty());
@@ -214,14 +214,14 @@ TEST_CASE("each problem kind is reported with its cause") {
        {"10.0.0.2"}},
       {[](Inputs& p) { p.gossip->publisher.clear(); }, "state_old", Level::warn, {}},
       {[](Inputs& p) {
-         p.master.state = "waiting";
+         p.master.state = mesos::SessionState::waiting;
          p.master.last_error = "cannot connect: Connection refused";
        },
        "state_old",
        Level::warn,
        {"Connection refused"}},
       {[](Inputs& p) {
-         p.master.state = "subscribed";
+         p.master.state = mesos::SessionState::subscribed;
          p.master.master = "10.0.0.9:5050";
          p.master.last_event = kStart - minutes{2};
        },
@@ -229,7 +229,7 @@ TEST_CASE("each problem kind is reported with its cause") {
        Level::warn,
        {"10.0.0.9:5050"}},
       {[](Inputs& p) {
-         p.master.state = "polling";
+         p.master.state = mesos::SessionState::polling;
          p.master.blind = true;
          p.master.last_error = "resources are in use, and no task is shown";
        },
@@ -239,7 +239,7 @@ TEST_CASE("each problem kind is reported with its cause") {
       {[](Inputs& p) {
          p.cluster.complete = p.dns.has_state = false;
          p.dns.server.ready = false;
-         p.master.state = "waiting";
+         p.master.state = mesos::SessionState::waiting;
          p.master.last_error = "cannot connect: Connection refused";
        },
        "no_state",

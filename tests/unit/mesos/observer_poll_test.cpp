@@ -81,7 +81,8 @@ TEST_CASE("how long it is from one poll to the next is said, so that nobody take
       [&] { return observed.observer->status().poll_interval >= std::chrono::minutes{10}; }));
   CHECK_FALSE(observed.counts("muster_mesos_poll_interval_seconds 0"));
   observed.observer->set_active(false);
-  REQUIRE(observed.until([&] { return observed.observer->status().state == "idle"; }));
+  REQUIRE(observed.until(
+      [&] { return observed.observer->status().state == mesos::SessionState::idle; }));
   CHECK(observed.counts("muster_mesos_poll_interval_seconds 0"));
 }
 
@@ -129,12 +130,13 @@ TEST_CASE("an idle node asks the leader for its agents, wherever it is, and obse
   observed.options.access.bearer_token = "t";
   observed.start();
   observed.observer->set_active(false);
-  REQUIRE(observed.until([&] { return observed.observer->status().state == "idle"; }));
+  REQUIRE(observed.until(
+      [&] { return observed.observer->status().state == mesos::SessionState::idle; }));
   const std::size_t before = observed.master(2).requests.size();
   const auto found = agents_of(observed);
   REQUIRE(found.has_value());
   CHECK(*found == std::vector{*IpAddress::parse("127.0.0.9"), *IpAddress::parse("10.0.0.2")});
-  CHECK(observed.observer->status().state == "idle");
+  CHECK(observed.observer->status().state == mesos::SessionState::idle);
   CHECK(observed.seen.empty());
   REQUIRE(observed.master(2).requests.size() == before + 1);
   CHECK(observed.master(2).requests.back().find("GET_AGENTS") != std::string::npos);

@@ -111,7 +111,7 @@ TEST_CASE("the stream is asked for as Mesos wants it, and told event by event") 
   CHECK_FALSE(contains(request, "Authorization"));
   CHECK(request.ends_with("\r\n\r\n{\"type\":\"SUBSCRIBE\"}"));
   const Observer::Status& status = observed.observer->status();
-  CHECK(status.state == "subscribed");
+  CHECK(status.state == mesos::SessionState::subscribed);
   CHECK(status.master == "127.0.0.1:" + std::to_string(observed.master().port()));
   CHECK(status.last_error.empty());
   CHECK(status.tasks == 2);
@@ -121,7 +121,7 @@ TEST_CASE("the stream is asked for as Mesos wants it, and told event by event") 
   CHECK(observed.counts("muster_mesos_subscribed 1"));
 
   observed.observer->set_active(false);
-  REQUIRE(observed.until([&] { return status.state == "idle"; }));
+  REQUIRE(observed.until([&] { return status.state == mesos::SessionState::idle; }));
   CHECK(observed.counts("muster_mesos_tasks 0"));  // others know, and it may change
   CHECK(observed.counts("muster_mesos_subscribed 0"));
   CHECK(status.tasks == 0);
@@ -465,7 +465,7 @@ TEST_CASE("where streaming is refused the state is polled") {
                                 {{answer("200 OK", "", polled("b"))}, false}};
     observed.start();
     REQUIRE(observed.until([&] { return observed.seen.size() == 2; }));
-    CHECK(observed.observer->status().state == "polling");
+    CHECK(observed.observer->status().state == mesos::SessionState::polling);
     CHECK(observed.seen[0].tasks.at(0).id.str() == "a");
     CHECK(observed.seen[1].tasks.at(0).id.str() == "b");
     CHECK(observed.master().requests[1].starts_with("GET /state HTTP/1.1\r\n"));
@@ -481,7 +481,7 @@ TEST_CASE("a master too old to stream every change is polled, and that is said")
   REQUIRE(observed.until([&] { return observed.master().requests.size() == 4; }));
   REQUIRE(observed.seen.size() == 1);
   CHECK(observed.seen[0].tasks.at(0).state == TaskState::running);
-  CHECK(observed.observer->status().state == "polling");
+  CHECK(observed.observer->status().state == mesos::SessionState::polling);
   CHECK(contains(observed.observer->status().polls_because, "1.5.0"));
   CHECK(observed.counts("muster_mesos_problems_total{kind=\"streaming_refused\"} 1"));
 }

@@ -188,7 +188,7 @@ TEST_CASE("a lost ZooKeeper costs nothing, and is found again") {
     REQUIRE(watched.until([&] { return watched.connected(); }));
   }
   CHECK(watched.asked(0) == 1);  // one stream all the while
-  CHECK(watched.observer->status().state == "subscribed");
+  CHECK(watched.observer->status().state == mesos::SessionState::subscribed);
   watched.announce({1}, 2);
   REQUIRE(watched.until([&] { return watched.last_snapshot() == "b"; }));
 }
@@ -322,7 +322,7 @@ TEST_CASE("a node that is not to ask the master does not ask ZooKeeper either") 
   REQUIRE(watched.until([&] { return watched.seen.size() == 1; }));
   watched.observer->set_active(false);
   REQUIRE(watched.until([&] { return watched.counts("muster_mesos_zookeeper_connected 0"); }));
-  CHECK(watched.observer->status().state == "idle");
+  CHECK(watched.observer->status().state == mesos::SessionState::idle);
   watched.announce({1}, 2);
   watched.observer->set_active(true);
   REQUIRE(watched.until([&] { return watched.last_snapshot() == "b"; }));

@@ -183,7 +183,7 @@ TEST_CASE("digest, order, a leader that dies, and a server that does") {
   zookeeper.kill();
   REQUIRE(observed.until([&] { return observed.counts("muster_mesos_zookeeper_connected 0"); },
                          kPatience));
-  CHECK(status.state == "subscribed");
+  CHECK(status.state == mesos::SessionState::subscribed);
   zookeeper.start();
   REQUIRE(observed.until([&] { return observed.counts("muster_mesos_zookeeper_connected 1"); },
                          kPatience));
