@@ -139,6 +139,7 @@ int run_agent(const std::string& config_file, const std::vector<std::string>& se
   };
   try {
     Config config = load();
+    daemon::tolerate_closed_log();
     daemon::set_up_logging(config.log);
     for (const std::string& warning : config.warnings) spdlog::warn("{}", warning);
     return daemon::run(std::move(config), load);

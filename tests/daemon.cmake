@@ -12,7 +12,7 @@ muster_test(daemon_test LABEL unit
     unit/daemon/control_test.cpp
     unit/daemon/identity_test.cpp unit/daemon/zone_cache_test.cpp unit/daemon/name_queue_test.cpp
     unit/daemon/publishers_test.cpp
-    unit/daemon/saver_test.cpp
+    unit/daemon/saver_test.cpp unit/daemon/log_sink_test.cpp
     unit/daemon/health_test.cpp unit/daemon/policy_test.cpp unit/daemon/self_test_results_test.cpp
     unit/daemon/policy_history_test.cpp unit/daemon/task_policy_test.cpp unit/daemon/gossip_wait_test.cpp
     unit/daemon/app_health_test.cpp unit/daemon/app_metrics_test.cpp unit/daemon/calls_test.cpp unit/daemon/diagnosis_test.cpp
@@ -26,6 +26,7 @@ muster_test(daemon_queries_test LABEL unit
 
 muster_pytest("daemon: missing state, reloads and check-config" e2e/daemon/daemon_test.py)
 muster_pytest("daemon: no exception is silent, and a client's is not fatal" e2e/daemon/exceptions_test.py)
+muster_pytest("daemon: a blocked or closed log stops nothing" e2e/daemon/blocked_log_test.py)
 muster_pytest("daemon: an address that arrives late or changes needs no manual restart" e2e/daemon/node_address_test.py)
 muster_pytest("daemon: an invalid file is reported" e2e/daemon/invalid_config_test.py)
 muster_pytest("daemon: an expired client certificate is reported" e2e/daemon/client_certificates_test.py TIMEOUT 120)

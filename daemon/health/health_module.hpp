@@ -38,6 +38,9 @@ class HealthModule final : public Module {
   metrics::GaugeFamily& gauges_ = metrics::gauge_family(
       runtime_.registry, "muster_problem",
       "1 while this node has a problem of this kind, as listed in /v1/status");
+  prometheus::Counter& dropped_log_lines_ =
+      metrics::counter(runtime_.registry, "muster_log_dropped_lines_total",
+                       "Log lines dropped because stderr was blocked or closed");
   bool logged_ready_ = false;
 };
 
