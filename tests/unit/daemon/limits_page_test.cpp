@@ -25,6 +25,7 @@
 #include "dns/core/catalog.hpp"
 #include "dns/core/forwarder.hpp"
 #include "dns/core/upstream_stream.hpp"
+#include "dns/io/relay.hpp"
 #include "dns/io/tcp_connections.hpp"
 #include "edge/core/empty_apps.hpp"
 #include "edge/core/host_patterns.hpp"
@@ -136,6 +137,10 @@ constexpr Line kLines[] = {
      "what a member says of itself has 1,000 octets and not one more"},
     {"Pending queries per TLS upstream", dns::UpstreamStream::kMaxOutstanding, 0,
      "1,024 questions are under way to a TLS upstream, and more go to the next one"},
+    {"Pending and unanswered queries per TLS connection", dns::UpstreamStream::kMaxIds, 0,
+     "abandoned queries take no room, and the connection is replaced before IDs run out"},
+    {"TCP connections to upstreams", dns::Relay::kMaxTcp, dns::Relay::kMaxTcp / 4,
+     "slow names can hold 256 TCP connections to upstreams, and no more"},
     {"Pending forwarded names; waiting clients", dns::Forwarder::kMaxExchanges,
      dns::Forwarder::kMaxWaiters, "clients that wait are bounded, and what is over gets SERVFAIL"},
     {"Forwarded queries per TCP connection", dns::TcpConnections::kMaxForwarding, 0,

@@ -1,4 +1,5 @@
 // Forwarded queries that use TCP, to the client or to the upstream.
+#include "dns/io/relay.hpp"
 #include "dns/io/tcp_connections.hpp"
 #include "scripted_upstream.hpp"
 
@@ -117,6 +118,42 @@ TEST_CASE("a TCP connection forwards 100 queries at a time, and further queries 
   for (std::size_t i = 0; i < TcpConnections::kMaxForwarding + 1; ++i) {
     CHECK_FALSE(read_message(client).empty());
   }
+}
+
+TEST_CASE("slow names can hold 256 TCP connections to upstreams, and no more") {
+  auto listeners = bind_listeners(ip("127.0.0.1"), std::nullopt, 1);
+  REQUIRE(listeners.has_value());
+  Upstream upstream{listeners->front().endpoint};
+  upstream.tcp_only = true;
+  RunningServer running{with_upstreams({upstream})};
+  const UniqueFd client = open_client(running.at(), SOCK_DGRAM);
+  std::vector<UniqueFd> held;
+  int asked = 0;
+  // The responses to the fast names keep the upstream from counting as silent.
+  const auto ask_and_count_held = [&] {
+    for (const char* const prefix : {"fast", "slow", "slow", "slow", "slow"}) {
+      const std::string owner = prefix + std::to_string(++asked) + ".example.com";
+      transmit(client, make_query(name(owner), type::kA, {}));
+    }
+    for (pollfd listener{listeners->front().tcp.get(), POLLIN, 0}; poll(&listener, 1, 2) > 0;) {
+      UniqueFd connection{accept4(listener.fd, nullptr, nullptr, SOCK_CLOEXEC)};
+      const Bytes query = read_message(connection);
+      if (query.empty()) continue;
+      if (query[kHeaderSize + 1] == std::byte{'s'}) {
+        held.push_back(std::move(connection));
+      } else {
+        const Bytes reply = framed(reply_of(query, 1));
+        send(connection.get(), reply.data(), reply.size(), MSG_NOSIGNAL);
+      }
+    }
+    std::erase_if(held, [](const UniqueFd& connection) {
+      pollfd closed{connection.get(), POLLRDHUP, 0};
+      return poll(&closed, 1, 0) > 0;
+    });
+    return held.size();
+  };
+  CHECK(eventually([&] { return ask_and_count_held() >= 256; }));
+  for (int round = 0; round < 5; ++round) CHECK(ask_and_count_held() <= Relay::kMaxTcp);
 }
 
 TEST_SUITE_END();
