@@ -25,6 +25,8 @@ muster_test(dns_import_test LABEL unit
 
 muster_pytest("dns: external names resolve as with glibc alone" e2e/dns/dns_glibc_test.py TIMED)
 muster_pytest("dns: status reports missing, failing and looping upstreams" e2e/dns/dns_upstream_status_test.py)
+muster_pytest("dns: one client's load is visible, and fails no other client" e2e/dns/dns_overload_test.py SELECT "not slow")
+muster_pytest("dns: a TLS connection with many ignored queries is replaced" e2e/dns/dns_overload_test.py SELECT slow LABELS long)
 muster_pytest("dns: loopback queries can bypass conntrack" e2e/dns/dns_conntrack_test.py)
 
 # For bench/run dns. The tests with real clients also use the server.
