@@ -93,5 +93,5 @@ def test_names_that_a_tls_upstream_ignores_fail_no_other_lookup(host, directory,
             send_queries(f"slow{number}.example.org" for number in range(first, first + 25))
             assert query(f"fast{first}.example.org") == NXDOMAIN
             time.sleep(0.1)
-        assert daemon.metric("muster_dns_tls_connections_total") >= connections
+        assert sum(daemon.metric(f'muster_dns_tls_handshakes_total{{kind="{kind}"}}') for kind in ("full", "resumed")) == connections
         assert "upstreams" not in daemon.api.problems()
