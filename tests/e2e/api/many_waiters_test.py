@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from testkit import LIMIT, check_duration, mesos
+from testkit import LIMIT, MUSTER, check_duration, mesos, run
 from testkit.daemon import Daemon
 
 APPS = [f"app{number}" for number in range(200)]
@@ -63,3 +63,26 @@ def test_200_queries_for_different_apps_return_together(namespaces, directory):
         arrivals = [arrival for _, _, arrival in responses]
         # Building the lists takes as long as for plain queries. Taking turns at each 100 ms poll would take 20 s.
         check_duration("the last response follows the first", max(arrivals) - min(arrivals), 3 * plain_seconds)
+
+
+def test_commands_work_beside_more_watches_than_the_limit(namespaces, directory):
+    limit, path = 256, f"/v1/tasks?app={APPS[0]}"
+    with mesos.StubMaster(master_state(1)) as master, Daemon(directory) as daemon:
+        daemon.start(CONFIG)
+        daemon.wait_until(lambda: daemon.get(path), "the daemon has the tasks")
+        watch = f"{path}&index={receive(send(path))[0]}&wait=5m"
+        watches = []
+        while len(watches) < limit:  # in steps, because the server takes only 64 new connections at a time
+            watches += [send(watch) for _ in range(32)]
+            daemon.wait_until(lambda: daemon.metric("muster_http_waiting") == len(watches), "the queries block")
+        with contextlib.ExitStack() as refused:
+            for _ in range(100):
+                response = refused.enter_context(contextlib.closing(send(watch))).getresponse()
+                assert (response.status, response.getheader("Retry-After")) == (503, "1") and response.read()
+            for command in (["apps"], ["apps", f"/{APPS[0]}"], ["calls"]):
+                done = run(MUSTER, *command, "--address", "127.0.0.1:61421")
+                assert "server busy" not in done.stdout + done.stderr
+            assert APPS[0] in run(MUSTER, "apps", "--address", "127.0.0.1:61421").stdout
+
+        master.state = master_state(2)
+        assert [len(json.loads(receive(one)[1])) for one in watches] == [2] * limit

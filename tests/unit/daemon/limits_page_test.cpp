@@ -19,6 +19,7 @@
 #include "cluster/core/external.hpp"
 #include "cluster/core/records.hpp"
 #include "cluster/core/vip_allocator.hpp"
+#include "daemon/http/blocking_queries.hpp"
 #include "daemon/policy/denial_log.hpp"
 #include "daemon/queries/calls.hpp"
 #include "daemon/state/changes.hpp"
@@ -153,7 +154,8 @@ constexpr Line kLines[] = {
      dns::TcpConnections::kMaxPerClient,
      "so many TCP connections of one client, and of all, and the one silent longest makes room"},
     {"HTTP connections", 64, 0, "when all connections are taken, the one idle longest makes room"},
-    {"Blocking or cluster-wide HTTP requests", 256, 0,
+    {"Blocking or cluster-wide HTTP requests", daemon::BlockingQueries::kMaxWaitingRequests,
+     daemon::BlockingQueries::kMaxWaiters,
      "so many clients wait as there is room for, and take no place from anybody else"},
     {"Concurrent cluster-wide queries", gossip::kMaxAsked, 0,
      "a query above the concurrency limit is refused"},
@@ -284,7 +286,6 @@ TEST_CASE("the default limits in options match docs/reference/limits.md") {
   const metrics::HttpOptions http{.listen = {IpAddress{IpAddress::V4{}}, port}};
   CHECK(http.max_connections == 64);
   CHECK(http.max_listings == 32);
-  CHECK(http.max_waiting == 256);
   CHECK(cluster::ClusterOptions{}.max_tasks == cluster::kMaxTasks);
   CHECK(dns::CatalogOptions{}.max_names == 4'000'000);
   CHECK(marathon::ClientOptions{}.max_response_bytes == std::size_t{256} << 20);
