@@ -7,6 +7,7 @@
 
 #include <doctest/doctest.h>
 
+#include "lb/io/kernel/source_ports.hpp"
 #include "tests/support/lb_samples.hpp"
 
 namespace muster::lb {
@@ -32,6 +33,16 @@ TEST_CASE("ports are counted for each remote endpoint by itself, and only those 
 TEST_CASE("a range of ports that makes no sense has none") {
   CHECK(PortUse{40000, 30000}.ports() == 0);
   CHECK(Limit{.name = "ports", .used = 5, .most = 0}.ratio() == 0);
+}
+
+TEST_CASE("only the reserved ports within the range are counted") {
+  for (const char* const none : {"", "\n", "-", "x-y", "80,61000-62000\n"}) {
+    CAPTURE(none);
+    CHECK(count_reserved_ports(none, 32768, 60999) == 0);
+  }
+  CHECK(count_reserved_ports("40000\n", 32768, 60999) == 1);
+  CHECK(count_reserved_ports("31000-32769,40000,60998-65535\n", 32768, 60999) == 5);
+  CHECK(count_reserved_ports("1-65535\n", 32768, 60999) == 28232);
 }
 
 /// Returns the log output of `action`.
