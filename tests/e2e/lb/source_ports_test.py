@@ -54,18 +54,28 @@ def connect_until_exhausted(sockets, port):
     assert raised.value.errno == errno.EADDRNOTAVAIL
 
 
+def read_limits_now():
+    """The daemon reads the limits when it reconciles the kernel: every 30 s, or after a change to its table."""
+    run("nft", "add chain ip muster foreign", check=True)
+
+
 def status(*options):
     return run(MUSTER, "status", "--address", "127.0.0.1:61421", *options)
 
 
 def test_leaked_udp_sockets_are_reported_until_they_are_closed(node, sockets):
+    bind_free_ports(sockets, socket.SOCK_DGRAM)
+    read_limits_now()
     node.wait_until(lambda: bind_free_ports(sockets, socket.SOCK_DGRAM) or "UDP source ports" in node.api.problems().get("ports", ""))
     assert status().returncode == 3
     sockets.close()
+    read_limits_now()
     node.wait_until(lambda: "ports" not in node.api.problems(), "the problem ends")
 
 
 def test_bound_tcp_sockets_are_logged_and_explained_by_the_commands(node, sockets):
+    bind_free_ports(sockets, socket.SOCK_STREAM)
+    read_limits_now()
     node.wait_until(lambda: bind_free_ports(sockets, socket.SOCK_STREAM) or "TCP source ports" in node.log())
     node.wait_until(lambda: bind_free_ports(sockets, socket.SOCK_STREAM) or "no free TCP source port" in status().stderr)
 
@@ -73,6 +83,7 @@ def test_bound_tcp_sockets_are_logged_and_explained_by_the_commands(node, socket
 def test_reserved_ports_do_not_count_as_free_and_the_gate_still_passes(node, sockets):
     set_sysctl("ip_local_reserved_ports", f"{FIRST}-{FIRST + COUNT // 3}")
     connect_until_exhausted(sockets, 8000)
+    read_limits_now()
     node.wait_until(lambda: f"{SERVER_A}:8000" in node.api.problems().get("ports", ""), "the destination is named")
     assert status("--wait", "60s").returncode == 0
 
@@ -97,5 +108,6 @@ def test_connections_that_use_every_port_for_different_destinations_raise_no_ala
             sockets.enter_context(socket.create_connection((SERVER_A, destinations[number % len(destinations)])))
     set_sysctl("ip_local_port_range", f"{FIRST} {FIRST + COUNT - 1}")
     assert lacks_port_to_bind()
-    node.wait_until(lambda: 0.2 < node.metric(RATIO) < 0.3, "the busiest destination uses a quarter of the ports")
+    read_limits_now()
+    node.wait_until(lambda: 0.2 < (node.metric(RATIO) or 0) < 0.3, "the busiest destination uses a quarter of the ports")
     node.wait_until(lambda: "ports" not in node.api.problems())
