@@ -1,10 +1,10 @@
 muster_library(gossip::core
   HEADERS core/answerer.hpp core/asker.hpp core/gossip.hpp core/jury.hpp core/key_rings.hpp core/link.hpp core/member_table.hpp core/message.hpp core/monitor.hpp
-    core/anti_entropy.hpp core/duplicate_id_detector.hpp core/effects.hpp core/joiner.hpp core/peer_filter.hpp core/shard_transfers.hpp
+    core/anti_entropy.hpp core/dead_hosts.hpp core/duplicate_id_detector.hpp core/effects.hpp core/joiner.hpp core/peer_filter.hpp core/shard_transfers.hpp
     core/news.hpp core/notary.hpp core/options.hpp core/outbox.hpp core/shard_store.hpp core/shard_types.hpp
     core/sync.hpp core/types.hpp
   SOURCES core/answerer.cpp core/asker.cpp core/gossip.cpp core/jury.cpp
-    core/anti_entropy.cpp core/duplicate_id_detector.cpp core/joiner.cpp core/peer_filter.cpp core/shard_transfers.cpp
+    core/anti_entropy.cpp core/dead_hosts.cpp core/duplicate_id_detector.cpp core/joiner.cpp core/peer_filter.cpp core/shard_transfers.cpp
     core/key_rings.cpp core/link.cpp core/member_table.cpp core/message.cpp core/monitor.cpp core/news.cpp core/notary.cpp
     core/shard_store.cpp core/shard_types.cpp core/sync.cpp core/types.cpp
   DEPENDS muster::base)

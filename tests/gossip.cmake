@@ -14,7 +14,7 @@ muster_test(gossip_node_test LABEL unit THREADS
   SOURCES unit/gossip/datagram_port_test.cpp unit/gossip/node_test.cpp
   DEPENDS muster::gossip::io muster_test_netns)
 muster_test(gossip_sim_test LABEL sim
-  SOURCES sim/identity_sim_test.cpp sim/membership_sim_test.cpp sim/partition_recovery_sim_test.cpp sim/questions_sim_test.cpp sim/replica_filter_sim_test.cpp sim/shards_sim_test.cpp sim/traps_sim_test.cpp
+  SOURCES sim/dead_hosts_sim_test.cpp sim/identity_sim_test.cpp sim/membership_sim_test.cpp sim/partition_recovery_sim_test.cpp sim/questions_sim_test.cpp sim/replica_filter_sim_test.cpp sim/shards_sim_test.cpp sim/traps_sim_test.cpp
   DEPENDS muster_gossip_sim)
 muster_fuzzer(gossip_message_fuzz muster::gossip::core)
 muster_fuzzer(gossip_sync_fuzz muster::gossip::core)

@@ -69,6 +69,18 @@ def wait_for_large_app(cluster, nodes):
                    f"node {node} reaches the new task")
 
 
+def test_restarted_daemon_sends_no_client_to_a_dead_host(cluster):
+    node, dead = two_followers(cluster)
+    with cluster.disconnected(dead):
+        wait_until(lambda: len(udp_backend_hosts(cluster, node)) == NODES - 1, "the node removes the host's backend")
+        cluster.restart_daemons(node)
+        wait_until(lambda: cluster.muster(node, "status", "--wait", "1s").returncode == 0, "the restarted node is current")
+        wait_until(lambda: len(udp_backend_hosts(cluster, node)) == NODES - 1, "the restarted node avoids the host", timeout=10)
+        assert lost_udp_requests(Namespace(f"/proc/{daemon_pid(cluster, node)}/ns/net"), 50, 10) == 0
+        assert member_status(cluster, node, dead) == "host_down"
+    wait_until(lambda: len(udp_backend_hosts(cluster, node)) == NODES, "the backend returns with its host")
+
+
 def test_clients_use_the_reachable_backends_and_others_remain_last_resorts(cluster, switch):
     single_host = cluster.tasks("/single")[0]["address"].split(":")[0]
     minority = [node for node in cluster.nodes if f"10.66.0.{node}" != single_host][-2:]

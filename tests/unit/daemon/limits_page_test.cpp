@@ -32,6 +32,7 @@
 #include "edge/core/host_patterns.hpp"
 #include "edge/core/rules.hpp"
 #include "gossip/core/asker.hpp"
+#include "gossip/core/dead_hosts.hpp"
 #include "gossip/core/shard_types.hpp"
 #include "gossip/core/types.hpp"
 #include "lb/core/calls.hpp"
@@ -128,6 +129,8 @@ constexpr Line kLines[] = {
      "edge rules: a port that exceeds the host or path limit is not served"},
     {"Gossip members", gossip::kMaxMembers, 0,
      "where no member more is taken the newcomer is told, and those there are unharmed"},
+    {"Dead hosts that a starting node learns of", gossip::kMaxDeadHosts, 0,
+     "the 64 most recent dead hosts are reported"},
     {"Gossip shards", gossip::kMaxShards, 0,
      "two shards for each of 10,000 agents fit, and empty ones take no place from more"},
     {"Records per gossip shard", gossip::kMaxShardRecords, gossip::kMaxShardBytes,
