@@ -223,6 +223,27 @@ def kernel_unreadable(r):
     nothing_failed_but(r, seen, 1)
 
 
+@row("log-blocked", "Give every daemon a log that is full and that nobody reads, and then deploy",
+     holds="updates reach all nodes; the dropped lines are counted; no connection or lookup fails")
+def log_blocked(r):
+    # The daemon holds the pipe open for reading too, and never reads it.
+    fifo = "/run/muster-dev/log.fifo"
+    blocked = f"rm -f {fifo}; mkfifo {fifo}; exec 2<>{fifo}; head -c 65536 /dev/zero >&2\n"
+
+    def restart_all(script):
+        for node in r.room.all_nodes():
+            r.room.before(node, script)
+            r.room.restart(node)
+            r.until("the cluster recovers", lambda: not r.room.wrong())
+
+    restart_all(blocked)
+    with r.traffic() as seen:
+        changes(r, seen, 6)
+    r.hold("every node counts dropped lines", all(r.room.metric(node, "muster_log_dropped_lines_total") for node in r.room.all_nodes()))
+    restart_all("")
+    nothing_failed(r, seen)
+
+
 @row("disk-hangs", "Block fsync on a client's node during 6 updates, a daemon restart and 2 more updates",
      holds="the daemon restarts from its saved state; updates reach all nodes; no connection fails")
 def disk_hangs(r):

@@ -56,6 +56,29 @@ def zone_lost(r: Any) -> None:
     r.unharmed(seen)
 
 
+@row("restart-beside-dead-host", "Partition a host, and then restart a client's daemon while Mesos still lists that host", cluster=ThreeZones,
+     holds="no connection or UDP request of the restarted node fails")
+def restart_beside_dead_host(r: Any) -> None:
+    room, client, dead = r.room, 1, ZONED_NODES
+    sent = lost = 0
+    namespace = Namespace(f"/proc/{next(task['pid'] for task in room.ps()['tasks'] if task['node'] == f'node{client}')}/ns/net")
+    with wan.separate_site(room.switch, (dead,)):
+        r.until("all nodes report host_down", down(room, dead, "host_down"))
+        r.until("the client's node removes the host", lambda: len(room.backends(client) or ()) == ZONED_NODES - 1)
+        with r.traffic(client) as seen:
+            seen.steady()
+            room.restart(client)
+            end = time.monotonic() + 10  # beyond the time after which the saved state replaces the kernel's backends
+            while time.monotonic() < end:
+                lost += wan.lost_udp_requests(namespace, 10, 5)
+                sent += 10
+                time.sleep(0.05)
+        r.hold("the restarted node reports host_down", room.statuses(client).get(dead) == "host_down")
+    r.hold("no UDP request was lost", lost == 0, lost)
+    r.figure(f"{lost}/{sent} UDP requests lost")
+    r.unharmed(seen, silent=[client])
+
+
 @row("path-narrow", "Silently drop packets above 1,280 bytes on the path to two nodes, and then those above 1,000 bytes", cluster=TwoSites,
      holds="clients reach a new app at 1,280 bytes; both nodes report the stalled transfer at 1,000 bytes; no connection fails")
 def path_narrow(r: Any) -> None:
