@@ -230,6 +230,34 @@ def test_gate_ignores_the_hosts_failing_name_server_but_not_a_wrong_zone(directo
         check_gate_fails("corp.example", "dns.zones")
 
 
+def test_gate_fails_after_the_removal_of_working_upstreams_until_the_hosts_server_responds(directory):
+    def reload(settings):
+        daemon.config_path.write_text(f"{base}\n{settings}\n")
+        muster("reload", "--config", daemon.config_path, check=True)
+
+    retired, working, wrong = upstreams.SERVERS
+    base = (f'mesos.masters = "http://127.0.0.1:5050"\nlb.enabled = false\nstate.directory = "{directory}/state"\n'
+            f'control.socket = "{directory}/control.sock"')
+    with upstreams.dns_host(directory, [retired]), mesos.StubMaster(mesos.state([mesos.agent("10.2.0.1")])), \
+            Upstream(working, {}), Daemon(directory) as daemon:
+        daemon.start(f'{base}\ndns.upstreams = ["{wrong}"]')
+        check_gate_fails(wrong)
+        reload("")
+        check_gate_passes()  # the rollback of a value that never worked
+
+        reload(f'dns.upstreams = ["{working}"]')
+        check_gate_passes()
+        reload("")
+        check_gate_fails(retired, "dns.upstreams")
+        daemon.stop()
+        daemon.start()
+        check_gate_fails(retired, "dns.upstreams")
+
+        with Upstream(retired, {}):
+            check_gate_passes()
+        check_gate_passes()  # a later failure of the host's server is not due to a rollout
+
+
 def test_gate_accepts_no_check_from_before_a_reload(directory):
     def causes():
         return " ".join(daemon.get("/v1/status?max_check_age_ms=600000")["waiting_for"])
