@@ -17,6 +17,7 @@ PROBLEM = 3  # the exit status
 CHECKS = WEB_APP["healthChecks"]
 SERVE = WEB_APP["cmd"]
 APPS_URL = "http://10.66.0.250:8080/v2/apps"
+INVALID_MODE = {"HAPROXY_GROUP": "external", "HAPROXY_0_MODE": "udp"}
 QUICK_RELAUNCH = {"backoffSeconds": 1, "backoffFactor": 1}
 
 
@@ -51,6 +52,8 @@ def cluster(module_directory):
                            exposed("/errors") | {"cmd": f"{SERVE} --health-file missing"},
                            app("/taken", 1, labels={"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "8123"}, portDefinitions=[{"port": 0}]),
                            app("/taken-with-vip", 1, labels={"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "53"}),
+                           app("/closed", 1, labels=INVALID_MODE | {"HAPROXY_0_PORT": "10050"}, portDefinitions=[{"port": 0}]),
+                           app("/closed-with-vip", 1, labels=INVALID_MODE | {"HAPROXY_0_PORT": "10051"}),
                            app("/typo", 1, portDefinitions=[{"port": 0, "labels": {"VPI_0": "/typo:80"}}]),
                            app("/grab", 1, portDefinitions=[{"port": 0, "labels": {"VIP_0": "10.66.0.2:22"}}]),
                            app("/crashes", 1, cmd="exit 1", healthChecks=CHECKS, **QUICK_RELAUNCH),
@@ -73,7 +76,8 @@ def wait_for_verdict(cluster, app_id, state, reason):
     wait_until(lambda: set(verdicts()) == {(state, reason)}, detail=verdicts, interval=0.7)
 
 
-@pytest.mark.parametrize("app_id, reason", [("/renamed", "vip_removed"), ("/allowlist", "label_invalid"), ("/taken", "route_rejected")])
+@pytest.mark.parametrize("app_id, reason", [("/renamed", "vip_removed"), ("/allowlist", "label_invalid"), ("/taken", "route_rejected"),
+                                            ("/closed", "label_invalid")])
 def test_app_that_clients_cannot_reach_has_failed(cluster, app_id, reason):
     wait_for_verdict(cluster, app_id, "failed", reason)
     assert health(cluster, 1, app_id)["since_seconds"] >= 9
@@ -81,7 +85,8 @@ def test_app_that_clients_cannot_reach_has_failed(cluster, app_id, reason):
 
 
 @pytest.mark.parametrize("app_id, reason", [("/group", "no_edge_group"), ("/sticky", "label_misspelled"), ("/two-ports", "route_rejected"),
-                                            ("/taken-with-vip", "route_rejected"), ("/typo", "label_misspelled"), ("/grab", "vip_rejected")])
+                                            ("/taken-with-vip", "route_rejected"), ("/typo", "label_misspelled"), ("/grab", "vip_rejected"),
+                                            ("/closed-with-vip", "label_invalid")])
 def test_mistake_that_may_cost_no_traffic_only_degrades_an_app(cluster, app_id, reason):
     wait_until(lambda: health(cluster, 1, app_id)["status"].get("reason") == reason, interval=0.7)
     assert health(cluster, 1, app_id)["status"]["state"] == "degraded"
