@@ -349,6 +349,17 @@ tests:
           - {labels: '{alertname="MusterRouteFailing",app="/quiet"}', value: 28}
           - {labels: '{alertname="MusterRouteFailing",app="/restarted"}', value: 29}
           - {labels: '{alertname="MusterRouteFailing",app="/tcp"}', value: 28}
+  - name: a dead TCP site fires with one scrape a minute
+    interval: 61s  # a range of one minute never has two samples
+    input_series:
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/tcp",state="failed",reason="unhealthy"}', values: '5x10'}
+      - {series: 'muster_edge_connect_errors_total{job="nodes",instance="n1",app="/tcp",port="0"}', values: '0+10x10'}
+      - {series: 'muster_edge_sessions_total{job="nodes",instance="n1",app="/tcp",port="0"}', values: '0+10x10'}
+    promql_expr_test:
+      - expr: count by (alertname, app) (ALERTS{alertstate="firing", app!=""})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="MusterRouteFailing",app="/tcp"}', value: 1}
   - name: a burst of errors or a few errors of a degraded app fire no critical alert
     interval: 1m
     input_series:

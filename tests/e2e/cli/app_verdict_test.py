@@ -54,6 +54,8 @@ def cluster(module_directory):
                            app("/taken-with-vip", 1, labels={"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "53"}),
                            app("/closed", 1, labels=INVALID_MODE | {"HAPROXY_0_PORT": "10050"}, portDefinitions=[{"port": 0}]),
                            app("/closed-with-vip", 1, labels=INVALID_MODE | {"HAPROXY_0_PORT": "10051"}),
+                           app("/deaf", 1, cmd="exec sleep 1000", labels={"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "10052"},
+                               portDefinitions=[{"port": 0}], healthChecks=[]),
                            app("/typo", 1, portDefinitions=[{"port": 0, "labels": {"VPI_0": "/typo:80"}}]),
                            app("/grab", 1, portDefinitions=[{"port": 0, "labels": {"VIP_0": "10.66.0.2:22"}}]),
                            app("/crashes", 1, cmd="exit 1", healthChecks=CHECKS, **QUICK_RELAUNCH),
@@ -91,6 +93,13 @@ def test_mistake_that_may_cost_no_traffic_only_degrades_an_app(cluster, app_id, 
     wait_until(lambda: health(cluster, 1, app_id)["status"].get("reason") == reason, interval=0.7)
     assert health(cluster, 1, app_id)["status"]["state"] == "degraded"
     assert cluster.muster(1, "trace", app_id).returncode == PROBLEM
+
+
+def test_tcp_site_fails_although_its_clients_leave_before_haproxy_gives_up(cluster):
+    """As with MySQL or SMTP, the clients wait for a greeting."""
+    with cluster.background(2, "bash", "-c", "while :; do timeout 2 cat </dev/tcp/10.66.0.1/10052 & sleep 0.5; done 2>/dev/null"):
+        wait_until(lambda: health(cluster, 1, "/deaf")["status"].get("state") == "failed", interval=0.7)
+    assert cluster.metric(1, 'muster_edge_connect_errors_total{app="/deaf",port="0"}') > 0
 
 
 @pytest.mark.parametrize("app_id", ["/mesos-check", "/marathon-check"])
