@@ -43,7 +43,7 @@ RUNTIME_OBSERVATIONS = {
     "other firewall rules": "iptables-save | grep site-rule; iptables -S | grep ^-P",
     "unreachable routes": "ip -4 route show table all type unreachable proto kernel",
 }
-# The table in docs/guides/operations.md has the same rows.
+# docs/guides/operations.md lists the same exceptions.
 INTENDED_DIFFERENCES = {
     ("installation", "resolver's process"),
     ("installation", "unreachable routes"),
