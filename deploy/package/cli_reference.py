@@ -72,6 +72,17 @@ def render_command(name: str, page: Page, shared: list[Entry]) -> list[str]:
             bullets(page.entries("Arguments") + specific), f"Example: {examples}"]
 
 
+def merge_descriptions(shared: list[Entry], pages: dict[str, Page]) -> list[Entry]:
+    """Returns one entry per option. A second description names the commands to which it applies."""
+    merged: dict[str, Entry] = {}
+    for entry in shared:
+        if first := merged.get(entry.term):
+            commands = ", ".join(f"`{name}`" for name, page in pages.items() if entry in page.entries("Options"))
+            entry = Entry(entry.term, f"{first.text}. For {commands}: {entry.text}")
+        merged[entry.term] = entry
+    return list(merged.values())
+
+
 def render(muster: str) -> str:
     """Returns the contents of docs/reference/cli.md."""
     main_page = read_page(muster)
@@ -80,7 +91,7 @@ def render(muster: str) -> str:
     counts = collections.Counter(entry for page in pages.values() for entry in page.entries("Options"))
     shared = [entry for entry, count in counts.items() if count >= SHARED_OPTION_THRESHOLD]
     blocks = [INTRODUCTION, "## Shared options", "Options follow the command. Each synopsis shows which ones it accepts.",
-              bullets(shared), "## Exit status", bullets(main_page.entries("Exit status"))]
+              bullets(merge_descriptions(shared, pages)), "## Exit status", bullets(main_page.entries("Exit status"))]
     for heading, names in groups.items():
         blocks.append(f"## {heading}")
         for name in names:
