@@ -322,7 +322,8 @@ TEST_CASE("a node that is not to ask the master does not ask ZooKeeper either") 
   REQUIRE(watched.until([&] { return watched.seen.size() == 1; }));
   watched.observer->set_active(false);
   REQUIRE(watched.until([&] { return watched.counts("muster_mesos_zookeeper_connected 0"); }));
-  CHECK(watched.observer->status().state == mesos::SessionState::idle);
+  REQUIRE(
+      watched.until([&] { return watched.observer->status().state == mesos::SessionState::idle; }));
   watched.announce({1}, 2);
   watched.observer->set_active(true);
   REQUIRE(watched.until([&] { return watched.last_snapshot() == "b"; }));
