@@ -1,4 +1,5 @@
-// Checks that each limit in docs/reference/limits.md matches the code and has a boundary test.
+// Checks that each limit in docs/reference/limits.md and daemon/README.md matches the code and has
+// a boundary test.
 
 #include <algorithm>
 #include <filesystem>
@@ -214,9 +215,10 @@ std::string read(const fs::path& path) {
   return {std::istreambuf_iterator<char>{in}, {}};
 }
 
-/// The cells of the rows below a heading of docs/reference/limits.md.
-std::vector<std::vector<std::string>> rows_below(const std::string& heading) {
-  std::istringstream page{read(fs::path{testing::source_dir()} / "docs/reference/limits.md")};
+/// The cells of the rows below a heading.
+std::vector<std::vector<std::string>> rows_below(const std::string& heading,
+                                                 const char* file = "docs/reference/limits.md") {
+  std::istringstream page{read(fs::path{testing::source_dir()} / file)};
   std::vector<std::vector<std::string>> rows;
   bool below = false;
   for (std::string line; std::getline(page, line);) {
@@ -265,6 +267,7 @@ TEST_CASE("docs/reference/limits.md lists the limits in the code, and each has a
   const std::string tests = all_tests();
   std::map<std::string, std::string> page;
   for (const auto& row : rows_below("Size limits")) page[row[0]] = row[1];
+  for (const auto& row : rows_below("Internal limits", "daemon/README.md")) page[row[0]] = row[1];
   for (const Line& line : kLines) {
     CAPTURE(line.name);
     const std::string cell = page[std::string{line.name}];
