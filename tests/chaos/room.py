@@ -38,7 +38,8 @@ exec $through "$muster" "$@"
 
 
 def app(name="/web", instances=BACKENDS, checks="MESOS_HTTP", **more):
-    return {**cluster.app(name, instances),
+    # A task that closed its listener at SIGTERM would reset the connections in its accept queue, whatever muster does.
+    return {**cluster.app(name, instances, cmd="exec muster-dev serve --http $PORT0 --linger 2", taskKillGracePeriodSeconds=10),
             "healthChecks": [{"protocol": checks, "path": "/health", "delaySeconds": 0, "gracePeriodSeconds": 60,
                               "intervalSeconds": 1, "timeoutSeconds": 5, "maxConsecutiveFailures": 2}], **more}
 
