@@ -24,10 +24,10 @@ muster_pytest("hosts: installation and upgrade from the APT and RPM repositories
 muster_pytest("hosts: the arm64 package in a virtual machine" hosts/arm64_test.py LABELS long TIMEOUT 2400)
 muster_pytest("hosts: BGP with the packaged units of muster and BIRD" hosts/bgp_test.py LABELS long TIMEOUT 900)
 muster_pytest("hosts: the Docker setup and its timer" hosts/docker_setup_test.py LABELS long TIMEOUT 600)
-muster_pytest("hosts: the WireGuard guide survives a reboot" hosts/wireguard_boot_test.py TIMEOUT 600)
+muster_pytest("hosts: the WireGuard guide survives a reboot" hosts/wireguard_boot_test.py LABELS long TIMEOUT 600)
 # This test boots no host, but needs the stage's WireGuard packages. The stage kernels runs all of its cases.
 muster_pytest("hosts: WireGuard encrypts the traffic between nodes" e2e/network/wireguard_test.py SELECT "every_path or empty" TIMEOUT 600)
-set(quick_ansible_cases "fresh_hosts or forms_a_cluster or second_run or wrong_password or dnsmasq")
-muster_pytest("hosts: Ansible installs a fleet, and stops at a broken node" hosts/ansible_test.py SELECT "${quick_ansible_cases}" TIMEOUT 1500)
-muster_pytest("hosts: Ansible changes a fleet, rotates keys and upgrades" hosts/ansible_test.py
+set(quick_ansible_cases "fresh_hosts or forms_a_cluster")
+muster_pytest("hosts: Ansible installs a fleet" hosts/ansible_test.py SELECT "${quick_ansible_cases}" TIMEOUT 1500)
+muster_pytest("hosts: Ansible changes a fleet, stops at a broken node, rotates keys and upgrades" hosts/ansible_test.py
   SELECT "not (${quick_ansible_cases})" LABELS long TIMEOUT 3600)

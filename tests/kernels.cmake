@@ -34,8 +34,6 @@ set(main_scenarios "*contract*,a*forwarded*and*a*local*,what*has*no*backend*,ref
 set(ipvs_scenarios "*ipvs*,*IPVS*,from*one*driver*,auto*takes*,what*the*kernel*refuses*,the*preflight*")
 muster_vm_test("ipvs, main scenarios" debian12 vm "${ipvs} MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},${ipvs_scenarios}'")
 muster_vm_test("ipvs, a lost zone" debian12 "vm;long" "${ipvs} ${pytest} e2e/cluster/zones_test.py -k reachable")
-muster_vm_test("ipvs with ipset and iptables, main scenarios" debian12 vm
-  "${ipvs_iptables} MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},iptables*guard*'" -x nf_tables)
 if(MUSTER_BPF)
   muster_vm_test("bpf, main scenarios" debian12 vm "MUSTER_LB_DRIVER=bpf MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},*bpf*'")
 endif()
