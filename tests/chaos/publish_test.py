@@ -51,6 +51,12 @@ def test_shared_row_has_the_sum_and_the_worst_figures_and_keeps_its_description(
     assert cells(publish(tmp_path, results)[1], name) == [cells(PAGE, name)[0], "3/2,000", "1.0 s", "failover in 10.0 s"]
 
 
+def test_scenarios_that_used_another_build_are_named(tmp_path, results):
+    results["loss"]["build"] = results["soak"]["build"] = "muster 9.9.10"
+    text = " ".join(publish(tmp_path, results)[1].split())
+    assert "Measured with muster 9.9.9, on a test machine" in text and "These used muster 9.9.10: loss, soak." in text
+
+
 def test_failures_and_skips_are_shown(tmp_path, results):
     results["loss"] = scenario(failures=["no lookup failed"])
     results["memory"] = {"skipped": "no cgroup", **ORIGIN}
