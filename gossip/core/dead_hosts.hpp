@@ -21,7 +21,7 @@ inline constexpr std::size_t kMaxDeadHosts = 64;
 /// Sends the hosts that have died most recently.
 void send_dead_hosts(const MemberTable& table, const Endpoint& to, TimePoint now, Outbox& out);
 
-/// Verifies the dead hosts that peers report, because a peer can be the one that is cut off.
+/// Verifies the dead hosts that peers report, because the peer itself can be partitioned.
 class DeadHostVerifier {
  public:
   /// The time for one round trip to the host, with a margin for a distant one.

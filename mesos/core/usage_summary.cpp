@@ -65,7 +65,7 @@ bool UsageSummary::shows_usage(const std::set<FrameworkId>& subscribed,
     const auto& [id, uses_resources] = framework;
     return uses_resources && (subscribed.empty() || subscribed.contains(id) || served.contains(id));
   });
-  // The agents are less exact, so they only stand in for a framework that the summary hides.
+  // The agents are less exact, so they count only for a framework that the summary hides.
   return has_busy_framework || std::ranges::any_of(subscribed, [this](const FrameworkId& id) {
            return !frameworks_.contains(id) && on_busy_agents_.contains(id);
          });

@@ -223,7 +223,7 @@ def kernel_unreadable(r):
     nothing_failed_but(r, seen, 1)
 
 
-@row("log-blocked", "Give every daemon a log that is full and that nobody reads, and then deploy",
+@row("log-blocked", "Give every daemon a full pipe as its log, and then deploy",
      holds="updates reach all nodes; the dropped lines are counted; no connection or lookup fails")
 def log_blocked(r):
     # The daemon holds the pipe open for reading too, and never reads it.

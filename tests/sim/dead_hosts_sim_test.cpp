@@ -83,7 +83,7 @@ TEST_CASE("a host that only the reporting peer cannot reach never counts as dead
   }
 }
 
-TEST_CASE("a host that a node has only heard of as dead can return, with or without its daemon") {
+TEST_CASE("a host that only peers have reported as dead can return, with or without its daemon") {
   for (const MemberStatus expected : {MemberStatus::alive, MemberStatus::daemon_down}) {
     Cluster cluster{5, 4};
     start_and_lose_host(cluster);

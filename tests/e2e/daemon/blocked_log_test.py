@@ -1,4 +1,4 @@
-"""A daemon whose log nobody reads keeps serving and applying updates."""
+"""A daemon whose log is blocked keeps serving and applying updates."""
 
 import contextlib
 import fcntl

@@ -56,7 +56,7 @@ TEST_CASE("a stalled log drops lines after one wait, and reports their number wh
   CHECK(log.dropped == 101);
 }
 
-TEST_CASE("a line that is cut off does not swallow the next one") {
+TEST_CASE("a truncated line does not swallow the next one") {
   PipedLog log;
   log.logger.info(std::string(2 * kPage, 'x'));
   CHECK(log.read() == std::string(kPage, 'x'));
