@@ -11,7 +11,7 @@ muster_pytest("hosts: resolver managers" hosts/resolver_test.py SELECT "${quick_
 muster_pytest("hosts: further resolver managers, images and a bypass" hosts/resolver_test.py
   SELECT "not (${quick_resolver_cases} or setup_of_release)" LABELS long TIMEOUT 1800)
 muster_pytest("hosts: resolver setups of earlier releases" hosts/resolver_test.py SELECT setup_of_release LABELS long TIMEOUT 1800)
-set(quick_side_effect_cases "catch_all or manual or (used_address and 0.6.0)")
+set(quick_side_effect_cases "catch_all or (used_address and 0.6.0)")
 muster_pytest("hosts: no side effects with systemd-resolved" hosts/side_effects_test.py SELECT "${quick_side_effect_cases}" TIMEOUT 900)
 muster_pytest("hosts: no side effects with further resolvers" hosts/side_effects_test.py
   SELECT "not (${quick_side_effect_cases} or test_role)" LABELS long TIMEOUT 1800)

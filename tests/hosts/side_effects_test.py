@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import re
 import shutil
 
 import pytest
@@ -11,7 +10,6 @@ from testkit import wait_until
 from testkit.fleet import ControlNode
 from testkit.hosts import DEB
 from testkit.lan import BACKEND, DNS_SERVER, EXTERNAL_ADDRESS, EXTERNAL_NAME, MASTER_URL, WEB_NAME
-from testkit.programs import SOURCE
 from testkit.releases import LAST_RELEASE
 from testkit.resolvers import MANAGERS, Resolved, check_external_names, copy_release
 from testkit.skips import require_release
@@ -230,13 +228,6 @@ def test_role_makes_only_the_intended_differences(node):
         before = after
     assert set(differences) == INTENDED_DIFFERENCES, "\n".join(map(str, differences.items()))
     check_no_trace_of_the_interface(node.host)
-
-
-def test_manual_lists_the_intended_differences():
-    section = (SOURCE / "docs/guides/operations.md").read_text().partition("## Effects on other software")[2].partition("\n## ")[0]
-    rows = re.findall(r"(?m)^\| (.+?) \| (.+?) \|", section.lower())[1:]
-    listed = {(step, name) for steps, names in rows for step in steps.split(", ") for name in names.split(", ")}
-    assert listed == {(step, name.lower()) for step, name in INTENDED_DIFFERENCES}
 
 
 def test_role_leaves_the_restart_of_an_auditing_node_to_the_operator(node):

@@ -126,7 +126,7 @@ TEST_CASE(
   const auto two = net.serve("10.2.0.2:8080");
   Node node{net.node, iptables_options()};
   node.apply(Node::delta_of({added(web(1)), added(web(2))}));
-  // The kernel tracks connections only while a rule needs that; see docs/reference/data-plane.md.
+  // The kernel tracks connections only while a rule needs that; see lb/README.md.
   net.node.shell("iptables-legacy -t mangle -A INPUT -m conntrack --ctstate NEW");
   const char* wanted = std::getenv("MUSTER_CONNECTS");
   const long connects = wanted != nullptr ? std::atol(wanted) : 500;
