@@ -288,7 +288,7 @@ def test_first_container_of_a_new_node_is_reachable(fresh_overlay):
     new_node = fresh_overlay.add_node()
     fresh_overlay.wait_for_convergence()
     container = fresh_overlay.add_static_container(new_node)
-    assert all(other.delivers(container.address) for other in others)
+    wait_until(lambda: all(other.delivers(container.address) for other in others), "the kernels have the new node's subnet")
 
 
 def test_reload_adds_a_network_and_a_mismatch_is_reported(fresh_overlay):
