@@ -56,7 +56,8 @@ def test_dns_starts_without_cap_net_admin(host, directory):
     require_programs("setpriv")
     with Daemon(directory, wrapper=("setpriv", "--bounding-set=-net_admin")) as daemon:
         daemon.start(f'mesos.masters = "http://127.0.0.1:5050"\ncontrol.socket = ""\nstate.directory = ""\nlb.enabled = false\n{LOCAL_ONLY}')
-        daemon.wait_until(lambda: query("localhost", timeout=1) == 0, "DNS responds")
+        daemon.wait_until(lambda: daemon.get("/v1/status"), "the daemon has started")
+        assert query("localhost") == 0
 
 
 @contextlib.contextmanager
