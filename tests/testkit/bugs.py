@@ -12,13 +12,13 @@ from .skips import require_programs, skip
 
 MESSAGE = "injected bug"
 _SOURCE = r"""
-#include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <dlfcn.h>
 #include <exception>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #define REAL(name) reinterpret_cast<decltype(&name)>(dlsym(RTLD_NEXT, #name))
 
@@ -68,9 +68,9 @@ extern "C" int recvmmsg(int fd, mmsghdr* messages, unsigned count, int flags, ti
   return got;
 }
 
-extern "C" size_t fwrite(const void* data, size_t size, size_t count, FILE* file) {
-  if (contains(data, size * count, "BUG_LOG")) abort();
-  return REAL(fwrite)(data, size, count, file);
+extern "C" ssize_t write(int fd, const void* data, size_t size) {
+  if (fd == STDERR_FILENO && contains(data, size, "BUG_LOG")) abort();
+  return REAL(write)(fd, data, size);
 }
 """
 
