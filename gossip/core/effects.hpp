@@ -23,6 +23,7 @@ namespace muster::gossip {
 struct MemberChange {
   std::optional<MemberHead> before;
   MemberRecord after;
+  bool is_only_reported = false;  // see MemberTable::Entry
 };
 
 using StreamId = std::uint64_t;

@@ -73,7 +73,7 @@ def restart_beside_dead_host(r: Any) -> None:
                 lost += wan.lost_udp_requests(namespace, 10, 5)
                 sent += 10
                 time.sleep(0.05)
-        r.hold("the restarted node reports host_down", room.statuses(client).get(dead) == "host_down")
+        r.hold("the restarted node avoids the host", len(room.backends(client) or ()) == ZONED_NODES - 1)
     r.hold("no UDP request was lost", lost == 0, lost)
     r.figure(f"{lost}/{sent} UDP requests lost")
     r.unharmed(seen, silent=[client])

@@ -54,7 +54,7 @@ def two_followers(cluster):
 
 
 def member_status(cluster, observer, node):
-    return next(member["status"] for member in cluster.get(observer, "/v1/nodes")["nodes"] if f"10.66.0.{node}:61420" in member["endpoints"])
+    return next((member["status"] for member in cluster.get(observer, "/v1/nodes")["nodes"] if f"10.66.0.{node}:61420" in member["endpoints"]), None)
 
 
 def udp_backend_hosts(cluster, node):
@@ -77,8 +77,17 @@ def test_restarted_daemon_sends_no_client_to_a_dead_host(cluster):
         wait_until(lambda: cluster.muster(node, "status", "--wait", "1s").returncode == 0, "the restarted node is current")
         wait_until(lambda: len(udp_backend_hosts(cluster, node)) == NODES - 1, "the restarted node avoids the host", timeout=10)
         assert lost_udp_requests(Namespace(f"/proc/{daemon_pid(cluster, node)}/ns/net"), 50, 10) == 0
-        assert member_status(cluster, node, dead) == "host_down"
     wait_until(lambda: len(udp_backend_hosts(cluster, node)) == NODES, "the backend returns with its host")
+    wait_until(lambda: member_status(cluster, node, dead) == "alive", "the node lists the member again")
+
+
+def test_daemon_that_restarts_after_the_removal_of_most_hosts_counts_only_the_remaining_ones(cluster):
+    with cluster.disconnected(3), cluster.disconnected(4), cluster.disconnected(5):
+        wait_until(lambda: all(member_status(cluster, 1, dead) == "host_down" for dead in (3, 4, 5)), "node 1 knows of the dead hosts")
+        cluster.restart_daemons(2)
+        wait_until(lambda: len(udp_backend_hosts(cluster, 2)) == 2, "the restarted node avoids the hosts")
+        wait_until(lambda: cluster.muster(2, "status", "--wait", "1s").returncode == 0, "the restarted node is current")
+        assert len(cluster.get(2, "/v1/nodes")["nodes"]) == 2
 
 
 def test_clients_use_the_reachable_backends_and_others_remain_last_resorts(cluster, switch):
