@@ -29,7 +29,7 @@ class DeadHostVerifier {
 
   /// Probes the host's daemon and its Mesos agent, unless the member is already known.
   void on_report(const DeadHost& report, const MemberTable& table, TimePoint now, Outbox& out);
-  /// The member's daemon has responded, or its agent has accepted a connection.
+  /// The member's daemon has responded, or its host has accepted or refused a connection.
   void on_response(const NodeUid& uid) { pending_.erase(uid); }
   /// Returns the members that have stayed silent. The heartbeat timer calls this often enough.
   std::vector<MemberTable::Entry> take_confirmed(TimePoint now);

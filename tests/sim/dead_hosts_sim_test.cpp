@@ -70,14 +70,15 @@ TEST_CASE("a starting node learns nothing of a stopped daemon, whose host stays 
 }
 
 TEST_CASE("a host that only the reporting peer cannot reach never counts as dead") {
-  for (const bool has_daemon : {true, false}) {
-    CAPTURE(has_daemon);
+  for (const int stopped : {0, 1, 2}) {  // nothing, the daemon, or the agent too
+    CAPTURE(stopped);
     Cluster cluster{2, 3};
     cluster.check_false_deaths = false;
     cluster.start_warm();
     cluster.run_for(1500ms);
     cluster.cut([](Index from, Index to) { return from + to == 1; });
-    if (!has_daemon) cluster.kill(1);
+    if (stopped > 0) cluster.kill(1);
+    cluster.node(1).agent_up = stopped < 2;
     REQUIRE(learns_of_death(cluster, 0, 1, 5s));
     CHECK_FALSE(learns_of_death(cluster, cluster.add({0}), 1, 450ms));
   }
