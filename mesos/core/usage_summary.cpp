@@ -65,10 +65,15 @@ bool UsageSummary::shows_usage(const std::set<FrameworkId>& subscribed,
     const auto& [id, uses_resources] = framework;
     return uses_resources && (subscribed.empty() || subscribed.contains(id) || served.contains(id));
   });
+  if (has_busy_framework) return true;
+  const auto is_busy = [](const auto& framework) { return framework.second; };
+  if (!frameworks_.empty() && std::ranges::none_of(frameworks_, is_busy)) return false;
   // The agents are less exact, so they count only for a framework that the summary hides.
-  return has_busy_framework || std::ranges::any_of(subscribed, [this](const FrameworkId& id) {
-           return !frameworks_.contains(id) && on_busy_agents_.contains(id);
-         });
+  const auto is_hidden_and_busy = [this](const FrameworkId& id) {
+    return !frameworks_.contains(id) && on_busy_agents_.contains(id);
+  };
+  return std::ranges::any_of(subscribed, is_hidden_and_busy) ||
+         std::ranges::any_of(served, is_hidden_and_busy);
 }
 
 }  // namespace muster::mesos

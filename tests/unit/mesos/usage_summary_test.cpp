@@ -48,6 +48,15 @@ TEST_CASE("the agents tell whether a framework that the summary hides is busy") 
   CHECK_FALSE(summary_of("", R"("ours")", "0.0").shows_usage(only("ours"), only("ours")));
 }
 
+TEST_CASE("a served framework counts if only the agents still list it") {
+  CHECK(summary_of("", R"("ours")").shows_usage(only("idle"), only("ours")));
+  CHECK_FALSE(summary_of("", R"("other")").shows_usage(only("idle"), only("ours")));
+}
+
+TEST_CASE("a summary whose frameworks are all idle shows no usage") {
+  CHECK_FALSE(summary_of(kOursIdle, R"("hidden")").shows_usage(only("hidden"), only("hidden")));
+}
+
 TEST_CASE("a served framework counts if only the summary still lists it") {
   CHECK(summary_of(kOursBusy, R"("ours")").shows_usage(only("idle"), only("ours")));
 }
