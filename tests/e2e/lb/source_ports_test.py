@@ -80,6 +80,16 @@ def test_bound_tcp_sockets_are_logged_and_explained_by_the_commands(node, socket
     node.wait_until(lambda: bind_free_ports(sockets, socket.SOCK_STREAM) or "no free TCP source port" in status().stderr)
 
 
+def test_destination_is_named_if_its_client_binds_before_it_connects(node, sockets):
+    sockets.enter_context(socket.create_server((SERVER_A, 8000), backlog=COUNT))
+    for port in range(FIRST, FIRST + COUNT):
+        with contextlib.suppress(OSError):  # the daemon has a few of the ports
+            sockets.enter_context(socket.create_connection((SERVER_A, 8000), source_address=("", port)))
+    bind_free_ports(sockets, socket.SOCK_STREAM)
+    read_limits_now()
+    node.wait_until(lambda: f"source ports for connections to {SERVER_A}:8000" in node.log(), "the destination is named")
+
+
 def test_reserved_ports_do_not_count_as_free_and_the_gate_still_passes(node, sockets):
     set_sysctl("ip_local_reserved_ports", f"{FIRST}-{FIRST + COUNT // 3}")
     connect_until_exhausted(sockets, 8000)
