@@ -360,6 +360,16 @@ tests:
         eval_time: 6m
         exp_samples:
           - {labels: '{alertname="MusterRouteFailing",app="/tcp"}', value: 1}
+  - name: a TCP site does not fire after a short outage, although its pool opens no further session
+    interval: 15s
+    input_series:
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/tcp",state="failed",reason="unhealthy"}', values: '_x4 5x2 stale'}
+      - {series: 'muster_edge_connect_errors_total{job="nodes",instance="n1",app="/tcp",port="0"}', values: '0x3 20+20x2 60x20'}
+      - {series: 'muster_edge_sessions_total{job="nodes",instance="n1",app="/tcp",port="0"}', values: '0x3 20+20x2 70x20'}
+    promql_expr_test:
+      - expr: max_over_time(ALERTS{alertname="MusterRouteFailing", alertstate="firing"}[6m])
+        eval_time: 6m
+        exp_samples: []
   - name: a burst of errors or a few errors of a degraded app fire no critical alert
     interval: 1m
     input_series:
