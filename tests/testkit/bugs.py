@@ -12,6 +12,7 @@ from .skips import require_programs, skip
 
 MESSAGE = "injected bug"
 _SOURCE = r"""
+#include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <dlfcn.h>
