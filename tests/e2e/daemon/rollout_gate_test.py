@@ -254,6 +254,11 @@ def test_gate_fails_after_the_removal_of_working_upstreams_until_the_hosts_serve
         check_gate_fails(retired, "dns.upstreams")
 
         with Upstream(retired, {}):
+            check_gate_passes()
+            reload(f'dns.upstreams = ["{working}"]')
+            check_gate_passes()
+            daemon.wait_until((directory / "state/configured-upstreams").exists, "the daemon records the upstreams")
+            reload("")
             daemon.wait_until(lambda: not (directory / "state/configured-upstreams").exists(), "the daemon notices the server without a gate")
         check_gate_passes()  # a later failure of the host's server is not due to a rollout
 
