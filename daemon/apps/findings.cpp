@@ -27,7 +27,7 @@ struct ReasonTraits {
 constexpr std::array<ReasonTraits, static_cast<std::size_t>(kLastReason) + 1> kReasons{{
     {"ok", ReasonGroup::other, "", ""},
     {"host_down", ReasonGroup::task_fault, "the host is down",
-     "Start the host or restore its network connection; `muster members` lists all nodes"},
+     "Start the host or restore its network connection; `muster members` lists the known nodes"},
     {"connection_refused", ReasonGroup::task_fault,
      "the task runs, but its port refuses connections",
      "Make the app listen on the task's port, on all addresses: $PORT0 on the host network, or "
