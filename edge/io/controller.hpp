@@ -51,6 +51,7 @@ class Edge::Controller {
   void review_apps();
   void probe_instances();
   void read_traffic();
+  void record_used_ports(const std::set<AppPort>& responding);
 
   // HAProxy's sockets.
   void report_unreachable(ErrorCode error);
@@ -87,6 +88,7 @@ class Edge::Controller {
       control_,
       BackendProber::Options{.timeout = Ejections::kProbeTimeout, .requires_route = true});
   std::optional<RecentTraffic> traffic_;  // not yet applied
+  std::set<AppPort> used_ports_;          // see Edge::has_served_clients()
   Proxy proxy_;
   bool proxy_frozen_ = false;  // run() is suspended in a computation that depends on proxy_
   std::vector<std::function<void()>> deferred_changes_;

@@ -25,6 +25,10 @@ const Apps& Edge::apps() const noexcept {
   return controller_->apps_;
 }
 
+bool Edge::has_served_clients(const AppPort& port) const {
+  return controller_->used_ports_.contains(port);
+}
+
 const Proxy& Edge::proxy() const noexcept {
   return controller_->proxy_;
 }

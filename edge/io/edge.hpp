@@ -73,6 +73,9 @@ class Edge {
   std::set<std::string> closed_rule_files() const;
   /// Returns Proxy::open_ports() without the ports of closed_rule_files().
   std::set<Port> open_ports() const;
+  /// Returns true if the port has sent data to a client since the daemon started, even if its
+  /// labels have closed it since.
+  bool has_served_clients(const AppPort& port) const;
   const Apps& apps() const noexcept;
   const Proxy& proxy() const noexcept;
   /// Returns HAProxy's statistics by app. The counter is thread-safe.

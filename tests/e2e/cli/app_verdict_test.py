@@ -175,3 +175,12 @@ def test_records_accepts_an_app_id(cluster):
     assert names("/shop/web") == names("shop")
     unknown = cluster.muster(2, "records", "/unknown")
     assert (unknown.returncode, unknown.stdout) == (0, "no records\n")
+
+
+def test_label_that_closes_a_service_port_in_use_fails_an_app_with_a_vip(cluster):
+    labels = {"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "10053"}
+    deploy(cluster, app("/in-use", 1, labels=labels))
+    wait_until(lambda: "task in-use." in cluster.output(2, "curl", "-s", "-m", "2", "http://10.66.0.1:10053/"), "a client uses the port")
+    wait_until(lambda: cluster.metric(1, 'muster_edge_sessions_total{app="/in-use",port="0"}'), "the daemon has read HAProxy's counters")
+    deploy(cluster, app("/in-use", 1, labels=labels | INVALID_MODE))
+    wait_for_verdict(cluster, "/in-use", "failed", "label_invalid")
