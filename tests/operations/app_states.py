@@ -76,7 +76,11 @@ class AppStateCheck:
     def _check_failed(self, report: Report, app_id: str) -> Violation | None:
         """The app itself must have responded, because another app of its service may serve the clients."""
         start, end = report.time - MARGIN, report.time + MARGIN
-        results = [result for series in self._results_of(app_id, start, end).values() for result in series]
+        results_by_probe = self._results_of(app_id, start, end)
+        # The ingress's client pauses while the edge node is off, which fails the app.
+        if any(probe.path is Path.INGRESS and not covers((result.began for result in series), start, end) for probe, series in results_by_probe.items()):
+            return None
+        results = [result for series in results_by_probe.values() for result in series]
         own = [result for result in results if result.responder and result.responder.app_id == app_id]
         if all(result.responder for result in results) and covers((result.began for result in own), start, end):
             return Violation(Kind.REPORTED_FAILED, report.node, own[0].probe, f"{app_id}, {len(own)} responses")

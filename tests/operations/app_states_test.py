@@ -45,3 +45,11 @@ def test_a_daemon_does_not_answer_for_the_time_before_its_start():
 
 def test_an_app_may_fail_while_another_one_serves_its_clients():
     assert violations("failed", app_id="/shop-green") == []
+
+
+@pytest.mark.parametrize("ingress_seconds, expected", [(range(100), [Kind.REPORTED_FAILED]), ([*range(35), *range(65, 100)], [])])
+def test_an_app_may_fail_while_the_edge_node_is_off(ingress_seconds, expected):
+    check = AppStateCheck()
+    check.add_results(Result(Probe(2, Path.VIP, "shop"), second, BLUE) for second in range(100))
+    check.add_results(Result(INGRESS, second, BLUE) for second in ingress_seconds)
+    assert [violation.kind for violation in check.take_violations([Report(2, 50, {"/shop-blue": "failed"})], 100, True)] == expected
