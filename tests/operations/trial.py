@@ -84,7 +84,7 @@ class Trial:
             outcomes = self._run_on("shrinking", self._settings.candidate, sequence)
             return any(violation.symptom in symptoms for outcome in outcomes for violation in outcome.violations)
 
-        print(f"{self.name} failed at {failure.step}; searching for a shorter sequence", flush=True)
+        print("\n".join([f"{self.name} failed; searching for a shorter sequence", *report.describe_failures([failure])]), flush=True)
         return shrink(Sequence(self._sequence.layout, failure.step.history), still_fails, self._settings.shrink_runs)
 
     def _replay_command(self, sequence: Sequence) -> str:
