@@ -51,7 +51,7 @@ class Edge::Controller {
   void review_apps();
   void probe_instances();
   void read_traffic();
-  void record_used_ports(const std::set<AppPort>& responding);
+  void record_used_ports(const std::set<AppPort>& used);
 
   // HAProxy's sockets.
   void report_unreachable(ErrorCode error);

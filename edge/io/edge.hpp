@@ -73,8 +73,7 @@ class Edge {
   std::set<std::string> closed_rule_files() const;
   /// Returns Proxy::open_ports() without the ports of closed_rule_files().
   std::set<Port> open_ports() const;
-  /// Returns true if the port has sent data to a client since the daemon started, even if its
-  /// labels have closed it since.
+  /// Returns true if the port has had a session since the daemon started. It may be closed by now.
   bool has_served_clients(const AppPort& port) const;
   const Apps& apps() const noexcept;
   const Proxy& proxy() const noexcept;
