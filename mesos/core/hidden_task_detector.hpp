@@ -12,7 +12,7 @@ namespace muster::mesos {
 /// because muster lacks permissions.
 ///
 /// Without view_roles, a subscription does not show the used resources either. The caller therefore
-/// reads them from /state-summary when this class asks for it.
+/// reads them from /state-summary when this class returns Action::read_summary.
 class HiddenTaskDetector {
  public:
   enum class Action : std::uint8_t { none, read_summary, resubscribe };

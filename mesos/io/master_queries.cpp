@@ -36,7 +36,7 @@ asio::awaitable<MesosLeader> MasterQueries::query_leader(std::set<std::string> e
   std::optional<MasterDirectory::Lease> lease;
   if (directory.targets().list().empty() || has_leader_query_failed_) lease.emplace(directory);
   co_await either(directory.wait_for_masters(), sleep_for(kMasterListTimeout));
-  const std::vector<MasterUrl> masters = directory.targets().list();  // it may change meanwhile
+  const std::vector<MasterUrl> masters = directory.targets().list();  // the original can change
   std::vector<MesosLeader> reported(masters.size());                  // by each master
   MesosLeader leader;
   std::vector<std::string> errors;
@@ -104,7 +104,7 @@ asio::awaitable<MasterQueries::Agents> MasterQueries::query_agents_of_any_master
   MasterDirectory& directory = context_.directory;
   const MasterDirectory::Lease lease{directory};
   co_await either(directory.wait_for_masters(), sleep_for(kMasterListTimeout));
-  const std::vector<MasterUrl> masters = directory.targets().list();  // it may change meanwhile
+  const std::vector<MasterUrl> masters = directory.targets().list();  // the original can change
   std::string error{"no master is known yet"};
   for (const MasterUrl& url : masters) {
     auto querying = query_agents(listed_master(url));
