@@ -117,7 +117,7 @@ class Scenario:
 
 
 SCENARIOS = [
-    Scenario("one slow backend", [FailureTarget("balancing.slow-failed", 1), LatencyTarget("balancing.slow-latency", HAPROXY, 1.5),
+    Scenario("one slow backend", [FailureTarget("balancing.slow-failed", 1), LatencyTarget("balancing.slow-latency", HAPROXY, 1.25),
                                   LatencyTarget("balancing.slow-random", RANDOM, None)], Phase(slowdown=SLOW), plotted="balancing.slow-latency"),
     Scenario("one slow backend, ten client nodes", [LatencyTarget("balancing.ten-nodes", HAPROXY, 1)], Phase(slowdown=SLOW), client_nodes=10),
     Scenario("one backend hangs", [FailureTarget("balancing.hang", 3)], Phase(slowdown=math.inf)),
