@@ -21,12 +21,24 @@ bool may_publish_saved_agents(const Member& member) {
   return member.tag(kObserverKey) != "no" && !provenance_of(member).withholds_saved_agents;
 }
 
+/// Returns the IDs of the leaders that other live members have a provisional replica of.
+std::set<std::string> provisional_leaders(std::span<const Member> members, const NodeId& self) {
+  std::set<std::string> ids;
+  for (const Member& member : members) {
+    if (member.status != MemberStatus::alive || member.id == self) continue;
+    Provenance provenance = provenance_of(member);
+    if (provenance.state == ReplicaState::provisional) ids.insert(std::move(provenance.leader.id));
+  }
+  return ids;
+}
+
 }  // namespace
 
 Participant::Participant(Cluster& cluster, NodeId self, std::string observer, bool alone,
                          std::map<std::string, std::string> metadata, TimePoint now,
                          LeaderOptions leader)
     : cluster_{cluster},
+      self_{self},
       choice_{self, std::move(leader), now},
       standing_{self},
       election_{std::move(self), observer != "no", alone, now},
@@ -67,6 +79,7 @@ Steps Participant::decide(std::span<const Member> members, bool reach, unsigned 
   std::vector<Member> peers = without_foreign(members);
   cluster_.set_published_agents_are_current(
       std::ranges::none_of(members, may_publish_saved_agents));
+  provisional_leaders_ = provisional_leaders(members, self_);
   const ReplicaState before = standing_.state();
   const Standing::Self self{cluster_.leading(), reach, cluster_.is_verified(), silent_peers};
   if (standing_.update(peers, self, now)) yield(now, steps);
@@ -177,9 +190,13 @@ bool Participant::admit(const Observation& observation, const MesosLeader& leade
   steps.leaves_cluster = choice_.publish(leader) == LeaderChoice::Change::moved;
   const bool lacks_tasks =
       standing_.state() == ReplicaState::established && !view.complete_record();
-  if (steps.leaves_cluster || lacks_tasks || standing_.state() == ReplicaState::outdated) {
-    start_provisional_replica(steps);
+  const bool needs_replica = lacks_tasks || standing_.state() == ReplicaState::outdated;
+  // Peers cannot tell a new provisional replica from their own. Its agents would have no tasks.
+  if (needs_replica && hides_tasks && !steps.leaves_cluster &&
+      provisional_leaders_.contains(choice_.leader().id)) {
+    return false;
   }
+  if (steps.leaves_cluster || needs_replica) start_provisional_replica(steps);
   update_record_filter();
   if (!cluster_.leading()) {
     steps.begin_publishing = true;

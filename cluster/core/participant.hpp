@@ -3,6 +3,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -69,7 +70,8 @@ class Participant {
   bool ignores(const Member& publisher) const;
 
   /// An observation of `leader` arrived. True: it is for the Cluster, after the steps.
-  /// A master that `hides_tasks` does not count as reachable.
+  /// A master that `hides_tasks` does not count as reachable, and its snapshot does not replace the
+  /// provisional replica of other nodes.
   bool admit(const Observation&, const MesosLeader& leader, TimePoint now, Steps&,
              bool hides_tasks = false);
 
@@ -87,11 +89,13 @@ class Participant {
   void update_record_filter();
 
   Cluster& cluster_;
+  NodeId self_;
   LeaderChoice choice_;
   Standing standing_;
   Election election_;
   bool has_only_saved_state_;      // it has been outdated since a start with saved state
   unsigned awaited_replicas_ = 0;  // the outstanding calls to begin_new_replica()
+  std::set<std::string> provisional_leaders_;  // the IDs that provisional peers name
   bool reach_ = false;
   Role role_ = Role::follower;
   TimePoint role_since_{};

@@ -45,6 +45,59 @@ TEST_CASE("the standby replaces a publisher from which the master hides the task
   CHECK(whole.equal(master));
 }
 
+TEST_CASE("all nodes keep their tasks if the publisher restarts while the master hides them") {
+  World master;
+  fill(master, 4);
+  bool keeps_saved_state = true;
+  SUBCASE("established replica") {}
+  SUBCASE("provisional replica") {
+    master.recovering = true;
+  }
+  SUBCASE("provisional replica, and no saved state") {
+    master.recovering = true;
+    keeps_saved_state = false;
+  }
+  Whole whole{3, kLosslessSeed};
+  whole.reach_of = [&master](std::size_t) { return &master; };
+  whole.run_for(8s);
+  const std::size_t first = whole.publishers().at(0);
+  REQUIRE(replica_state(whole, first) == (master.recovering ? "provisional" : "established"));
+
+  World hiding = master;
+  hiding.is_hiding = hiding.recovering = true;
+  hiding.tasks.clear();
+  whole.reach_of = [&hiding](std::size_t) { return &hiding; };
+  const auto saved_state = whole.seats.at(first)->cluster.save();
+  whole.restart(first, keeps_saved_state ? saved_state : std::vector<std::byte>{});
+  whole.run_for(20s);
+  for (const auto& [node, seat] : whole.seats) {
+    CAPTURE(node);
+    if (node != first || keeps_saved_state) CHECK(seat->cluster.view().tasks().size() == 4);
+  }
+  if (!master.recovering) CHECK(whole.publishers().size() == 1);
+
+  master.recovering = false;
+  master.remove("t0");
+  master.add("new", "new.marathon", 1);
+  whole.reach_of = [&master](std::size_t) { return &master; };
+  whole.run_for(10s);
+  CHECK(whole.equal(master));
+}
+
+TEST_CASE("a new cluster gets its tasks when the master stops hiding them") {
+  World hiding;
+  hiding.is_hiding = hiding.recovering = true;
+  Whole whole{3, kLosslessSeed};
+  whole.reach_of = [&hiding](std::size_t) { return &hiding; };
+  whole.run_for(8s);
+
+  World master;
+  fill(master, 4);
+  whole.reach_of = [&master](std::size_t) { return &master; };
+  whole.run_for(2s);
+  CHECK(whole.equal(master));
+}
+
 TEST_CASE("a minority that cannot declare the others dead is outdated, unless it has a master") {
   World master;
   fill(master, 4);
