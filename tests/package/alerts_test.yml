@@ -370,6 +370,16 @@ tests:
       - expr: max_over_time(ALERTS{alertname="MusterRouteFailing", alertstate="firing"}[6m])
         eval_time: 6m
         exp_samples: []
+  - name: a degraded TCP site does not fire after a short outage either
+    interval: 15s
+    input_series:
+      - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/tcp",state="degraded",reason="unhealthy"}', values: '5x24'}
+      - {series: 'muster_edge_connect_errors_total{job="nodes",instance="n1",app="/tcp",port="0"}', values: '0x3 20+20x2 80x20'}
+      - {series: 'muster_edge_sessions_total{job="nodes",instance="n1",app="/tcp",port="0"}', values: '0x3 20+20x2 90x20'}
+    promql_expr_test:
+      - expr: max_over_time(ALERTS{alertname="MusterRouteFailing", alertstate="firing"}[6m])
+        eval_time: 6m
+        exp_samples: []
   - name: a burst of errors or a few errors of a degraded app fire no critical alert
     interval: 1m
     input_series:
