@@ -89,6 +89,7 @@ class Edge::Controller {
       BackendProber::Options{.timeout = Ejections::kProbeTimeout, .requires_route = true});
   std::optional<RecentTraffic> traffic_;  // not yet applied
   std::set<AppPort> used_ports_;          // see Edge::has_served_clients()
+  std::set<Port> used_service_ports_;     // their numbers, which can pass to another app
   Proxy proxy_;
   bool proxy_frozen_ = false;  // run() is suspended in a computation that depends on proxy_
   std::vector<std::function<void()>> deferred_changes_;

@@ -25,8 +25,9 @@ const Apps& Edge::apps() const noexcept {
   return controller_->apps_;
 }
 
-bool Edge::has_served_clients(const AppPort& port) const {
-  return controller_->used_ports_.contains(port);
+bool Edge::has_served_clients(const AppPort& port, Port service_port) const {
+  return controller_->used_ports_.contains(port) ||
+         controller_->used_service_ports_.contains(service_port);
 }
 
 const Proxy& Edge::proxy() const noexcept {

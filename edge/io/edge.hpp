@@ -73,8 +73,9 @@ class Edge {
   std::set<std::string> closed_rule_files() const;
   /// Returns Proxy::open_ports() without the ports of closed_rule_files().
   std::set<Port> open_ports() const;
-  /// Returns true if the port has had a session since the daemon started. It may be closed by now.
-  bool has_served_clients(const AppPort& port) const;
+  /// Returns true if the app's port, or any app on `service_port`, has had a session since the
+  /// daemon started. The port may be closed by now.
+  bool has_served_clients(const AppPort& port, Port service_port) const;
   const Apps& apps() const noexcept;
   const Proxy& proxy() const noexcept;
   /// Returns HAProxy's statistics by app. The counter is thread-safe.

@@ -177,10 +177,30 @@ def test_records_accepts_an_app_id(cluster):
     assert (unknown.returncode, unknown.stdout) == (0, "no records\n")
 
 
+def use_service_port(cluster, app_id, port):
+    """Keeps connecting, because a reload of HAProxy can lose the latest counts."""
+    def is_counted():
+        is_served = f"task {app_id[1:]}." in cluster.output(2, "curl", "-s", "-m", "2", f"http://10.66.0.1:{port}/")
+        return is_served and cluster.metric(1, f'muster_edge_sessions_total{{app="{app_id}",port="0"}}')
+
+    wait_until(is_counted, "the daemon has counted a client of the port")
+
+
 def test_label_that_closes_a_service_port_in_use_fails_an_app_with_a_vip(cluster):
     labels = {"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "10053"}
     deploy(cluster, app("/in-use", 1, labels=labels))
-    wait_until(lambda: "task in-use." in cluster.output(2, "curl", "-s", "-m", "2", "http://10.66.0.1:10053/"), "a client uses the port")
-    wait_until(lambda: cluster.metric(1, 'muster_edge_sessions_total{app="/in-use",port="0"}'), "the daemon has read HAProxy's counters")
+    use_service_port(cluster, "/in-use", 10053)
     deploy(cluster, app("/in-use", 1, labels=labels | INVALID_MODE))
     wait_for_verdict(cluster, "/in-use", "failed", "label_invalid")
+
+
+def test_label_that_closes_a_service_port_in_use_fails_the_app_that_takes_it_over(cluster):
+    labels = {"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "10054"}
+    deploy(cluster, app("/db-v1", 1, labels=labels))
+    use_service_port(cluster, "/db-v1", 10054)
+    deploy(cluster, app("/db-v2", 1, labels=labels | INVALID_MODE))
+    wait_until(lambda: "db-v2." in cluster.muster(2, "tasks").stdout, "the new app has a task")
+    wait_for_verdict(cluster, "/db-v2", "failed", "label_invalid")
+    cluster.run(1, "curl", "-sf", "-X", "DELETE", f"{APPS_URL}/db-v1", check=True)
+    wait_until(lambda: not cluster.output(2, "curl", "-s", "-m", "2", "http://10.66.0.1:10054/"), "the port is closed")
+    wait_for_verdict(cluster, "/db-v2", "failed", "label_invalid")
