@@ -37,9 +37,10 @@ exec $through "$muster" "$@"
 """
 
 
-def app(name="/web", instances=BACKENDS, checks="MESOS_HTTP", **more):
+def app(name="/web", instances=BACKENDS, checks="MESOS_HTTP", linger_seconds=2, **more):
     # A task that closed its listener at SIGTERM would reset the connections in its accept queue, whatever muster does.
-    return {**cluster.app(name, instances, cmd="exec muster-dev serve --http $PORT0 --linger 2", taskKillGracePeriodSeconds=10),
+    command = f"exec muster-dev serve --http $PORT0 --linger {linger_seconds}"
+    return {**cluster.app(name, instances, cmd=command, taskKillGracePeriodSeconds=max(10, linger_seconds + 5)),
             "healthChecks": [{"protocol": checks, "path": "/health", "delaySeconds": 0, "gracePeriodSeconds": 60,
                               "intervalSeconds": 1, "timeoutSeconds": 5, "maxConsecutiveFailures": 2}], **more}
 

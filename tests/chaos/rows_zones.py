@@ -25,7 +25,7 @@ class TwoSites(rooms.Room):
 
     def __init__(self, build: pathlib.Path, _apps: object, config: str) -> None:
         # A task must outlast the delay with which a node learns of its termination.
-        web = rooms.app(cmd="exec muster-dev serve --http $PORT0 --linger 5", taskKillGracePeriodSeconds=10)
+        web = rooms.app(linger_seconds=5)
         super().__init__(build, [web, wan.large_record_app()], config=config)
         for node in self.others(1):
             self.sh(node, f"sed -i 's/^.mesos.$/&\\nobserver = \"no\"/' {NODE_CONFIG}")
