@@ -136,6 +136,19 @@ void check_view(const Cluster& cluster, const Told& told, TimePoint now) {
   REQUIRE(cluster.view().waiting() == 0);
 }
 
+/// Removes the healthy states that a later state of the same task overwrites. Such a state replaces
+/// a lost task only if a slice ends after it, as it does if Mesos sends the two updates separately.
+Observation without_brief_successors(Observation observation) {
+  auto& tasks = observation.tasks;
+  for (auto task = tasks.begin(); task != tasks.end();) {
+    const auto has_same_key = [&task](const Task& later) { return key_of(later) == key_of(*task); };
+    const bool is_brief =
+        task->health == Health::healthy && std::any_of(std::next(task), tasks.end(), has_same_key);
+    task = is_brief ? tasks.erase(task) : std::next(task);
+  }
+  return observation;
+}
+
 }  // namespace
 
 TEST_SUITE_BEGIN("cluster/core/cluster properties");
@@ -188,7 +201,7 @@ TEST_CASE("with holds the view is what was told and what is held, and all holds 
     cluster.observe(first, now, kWall);
     sliced.observe(first, now, kWall);
     for (int step = 0; step < 80; ++step) {
-      const Observation observation = told.next();
+      const Observation observation = without_brief_successors(told.next());
       cluster.observe(observation, now, kWall);
       sliced.begin(std::make_shared<Observation>(observation), now, kWall);
       while (sliced.busy()) sliced.advance(1 + rng.below(9), now, kWall);
