@@ -194,6 +194,7 @@ bool Participant::admit(const Observation& observation, const MesosLeader& leade
   // Peers cannot tell a new provisional replica from their own. Its agents would have no tasks.
   if (needs_replica && hides_tasks && !steps.leaves_cluster &&
       provisional_leaders_.contains(choice_.leader().id)) {
+    adopt_provisional_replica(now, steps);
     return false;
   }
   if (steps.leaves_cluster || needs_replica) start_provisional_replica(steps);
@@ -204,6 +205,15 @@ bool Participant::admit(const Observation& observation, const MesosLeader& leade
   }
   announce(now, steps);
   return true;
+}
+
+/// Copies the peers' provisional replica as a follower. The next publisher continues that replica.
+void Participant::adopt_provisional_replica(TimePoint now, Steps& steps) {
+  standing_.reset(ReplicaState::provisional);
+  yield(now, steps);
+  ++awaited_replicas_;
+  update_record_filter();
+  announce(now, steps);
 }
 
 /// Treats all tasks like those of the saved state: this node serves them, but publishes only those

@@ -85,6 +85,7 @@ class Participant {
   void announce(TimePoint now, Steps&);
   Role elect(std::vector<Member> members, TimePoint now);
   void yield(TimePoint now, Steps&);
+  void adopt_provisional_replica(TimePoint now, Steps&);
   void start_provisional_replica(Steps&);
   void update_record_filter();
 

@@ -49,6 +49,7 @@ TEST_CASE("all nodes keep their tasks if the publisher restarts while the master
   World master;
   fill(master, 4);
   bool keeps_saved_state = true;
+  Whole::AgentOf agents;
   SUBCASE("established replica") {}
   SUBCASE("provisional replica") {
     master.recovering = true;
@@ -57,7 +58,11 @@ TEST_CASE("all nodes keep their tasks if the publisher restarts while the master
     master.recovering = true;
     keeps_saved_state = false;
   }
-  Whole whole{3, kLosslessSeed};
+  SUBCASE("provisional replica, and the agents report their tasks") {
+    master.recovering = true;
+    agents = [&master](std::size_t node) { return master.of_agent(static_cast<unsigned>(node)); };
+  }
+  Whole whole{3, kLosslessSeed, agents};
   whole.reach_of = [&master](std::size_t) { return &master; };
   whole.run_for(8s);
   const std::size_t first = whole.publishers().at(0);
@@ -70,14 +75,20 @@ TEST_CASE("all nodes keep their tasks if the publisher restarts while the master
   const auto saved_state = whole.seats.at(first)->cluster.save();
   whole.restart(first, keeps_saved_state ? saved_state : std::vector<std::byte>{});
   whole.run_for(20s);
+  REQUIRE(whole.seats.at(first)->cluster.set_drained(key("t1"), true, whole.net.now(),
+                                                     whole.wall(first)));
+  whole.flush(first);
+  whole.run_for(2s);
   for (const auto& [node, seat] : whole.seats) {
     CAPTURE(node);
-    if (node != first || keeps_saved_state) CHECK(seat->cluster.view().tasks().size() == 4);
+    CHECK(seat->cluster.view().tasks().size() == 4);
+    CHECK(seat->cluster.view().drains().contains(key("t1")));
   }
-  if (!master.recovering) CHECK(whole.publishers().size() == 1);
+  CHECK(whole.publishers().size() == 1);
 
   master.recovering = false;
   master.remove("t0");
+  master.remove("t1");
   master.add("new", "new.marathon", 1);
   whole.reach_of = [&master](std::size_t) { return &master; };
   whole.run_for(10s);

@@ -159,6 +159,8 @@ class Whole {
   /// Replicates the records that a test has written through the node's Cluster.
   void flush(std::size_t i) { deliver(i, *seats.at(i), {}); }
   std::vector<std::size_t> publishers() const;
+  /// Returns the node's wall clock, with its error.
+  cluster::Cluster::WallTime wall(std::size_t i);
   /// Everybody serves what the master says, at the same addresses.
   bool equal(const World& master) const;
 
@@ -177,7 +179,6 @@ class Whole {
  private:
   class Io;
 
-  cluster::Cluster::WallTime wall(std::size_t i);
   void queue_callbacks(std::size_t i, gossip::Effects& fx);
   void queue_records(std::size_t i, Seat& seat, std::vector<gossip::RecordWrite> records);
   std::vector<Member> members(std::size_t i) const;
