@@ -16,6 +16,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import zlib
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from container import CLEAN, HERE, Container, Skip, Stop, clean_root  # noqa: E402
@@ -180,13 +181,14 @@ def in_root(root, script):
 
 def root_with_dependencies(suite, deb):
     """Returns a clean root file system in which the dependencies of `deb` are installed."""
-    root = CLEAN.resolve() / f"{suite}-libraries"
+    depends = subprocess.run(["dpkg-deb", "--field", deb, "Depends"], stdout=subprocess.PIPE, text=True, check=True).stdout
+    packages = " ".join(re.findall(r"(?:^|,)\s*([\w.+-]+)", depends))  # the first of each set of alternatives
+    root = CLEAN.resolve() / f"{suite}-libraries-{zlib.crc32(packages.encode()):08x}"
     if not root.with_suffix(".done").exists():
         subprocess.run(["rm", "-rf", root], check=True)
         subprocess.run(["cp", "-a", clean_root(suite), root], check=True)
         shutil.copy("/etc/resolv.conf", root / "etc/resolv.conf")
-        shutil.copy(deb, root / "root/muster.deb")
-        in_root(root, "apt-get update -qq; apt-get install -y -qq --no-install-recommends $(dpkg-deb -f /root/muster.deb Depends | sed 's/([^)]*)//g; s/|[^,]*//g; s/,/ /g'); rm /root/muster.deb")
+        in_root(root, f"apt-get update -qq; apt-get install -y -qq --no-install-recommends {packages}")
         root.with_suffix(".done").touch()
     return root
 
