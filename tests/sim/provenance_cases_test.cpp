@@ -88,7 +88,7 @@ TEST_CASE("all nodes keep their tasks if the publisher restarts while the master
 
   master.recovering = false;
   master.remove("t0");
-  master.remove("t1");
+  master.remove("t1");  // the drained task
   master.add("new", "new.marathon", 1);
   whole.reach_of = [&master](std::size_t) { return &master; };
   whole.run_for(10s);
