@@ -60,18 +60,21 @@ TEST_CASE("no client is refused during a rolling restart of backends that are sl
   Node node{net.node, options};
   node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
   node.add(task("2", {literal("11.0.0.1", 80)}, {"10.2.0.2:8080"}));
-  ClientStream clients{net.client, at("11.0.0.1:80")};
   const auto restart = [&](std::unique_ptr<NameServer>& server, const std::string& endpoint) {
+    CAPTURE(endpoint);
+    // No client connects while the listener closes. The backend's kernel would reset a connection
+    // that is established but not yet accepted, which no load balancer can prevent.
     server.reset();
+    ClientStream clients{net.client, at("11.0.0.1:80")};
     std::this_thread::sleep_for(milliseconds{1500});  // simulates the startup time
     server = net.serve(endpoint);
     std::this_thread::sleep_for(milliseconds{600});
+    clients.stop();
+    CHECK(clients.failed.load() == 0);
+    CHECK(clients.succeeded > 100);
   };
   restart(one, "10.2.0.1:8080");
   restart(two, "10.2.0.2:8080");
-  clients.stop();
-  CHECK(clients.failed == 0);
-  CHECK(clients.succeeded > 200);
   CHECK(answers(net.client, "11.0.0.1:80", 20).size() == 2);
   CHECK(node.metric("muster_lb_ejected_backends") == 0);
   const auto lines = node.call([&events](Balancer&) { return events; });
