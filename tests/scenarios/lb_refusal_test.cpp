@@ -25,7 +25,9 @@ class ClientStream {
           while (!stop_) {
             clients_.emplace_back([this, &from, to] {
               from.enter();
-              ++(connect_tcp(to, seconds{20}).error == 0 ? succeeded : failed);
+              const Attempt attempt = connect_tcp(to, seconds{20});
+              ++(attempt.error == 0 ? succeeded : failed);
+              if (attempt.repeats > 1) ++retransmitted_twice;
             });
             std::this_thread::sleep_for(milliseconds{10});
           }
@@ -39,6 +41,7 @@ class ClientStream {
   }
   std::atomic<long> succeeded = 0;
   std::atomic<long> failed = 0;
+  std::atomic<long> retransmitted_twice = 0;  ///< Clients that sent three or more SYNs.
 
  private:
   std::atomic<bool> stop_ = false;
@@ -72,24 +75,46 @@ TEST_CASE("no client is refused during a rolling restart of backends that are sl
     clients.stop();
     CHECK(clients.failed.load() == 0);
     CHECK(clients.succeeded > 100);
+    // The ejection takes effect before a refused client retransmits its SYN.
+    CHECK(clients.retransmitted_twice.load() == 0);
   };
   restart(one, "10.2.0.1:8080");
   restart(two, "10.2.0.2:8080");
   CHECK(answers(net.client, "11.0.0.1:80", 20).size() == 2);
   CHECK(node.metric("muster_lb_ejected_backends") == 0);
   const auto lines = node.call([&events](Balancer&) { return events; });
-  for (const char* kind : {"ejected: ", "back: "}) {
-    for (const char* backend : {"10.2.0.1:8080", "10.2.0.2:8080"}) {
-      CAPTURE(kind);
+  // If two clients are refused before the probe runs, a report of a timeout precedes the refusal.
+  for (const std::string outcome : {"refused", "restored"}) {
+    for (const std::string backend : {"10.2.0.1:8080", "10.2.0.2:8080"}) {
+      CAPTURE(outcome);
       CAPTURE(backend);
       CHECK(std::ranges::count_if(lines, [&](const std::string& line) {
-              return line.starts_with(kind) && contains_all(line, {"11.0.0.1:80/tcp", backend});
+              return contains_all(line, {"11.0.0.1:80/tcp", backend, outcome});
             }) == 1);
     }
   }
-  for (const std::string& line : lines) {
-    if (line.starts_with("ejected: ")) CHECK(contains_all(line, {"refused"}));  // not a timeout
-  }
+}
+
+TEST_CASE("a backend that refuses one client is reported as refusing, not as timing out") {
+  MUSTER_NEEDS_NETNS();
+  MUSTER_EXCEPT_IPVS("no SYN failover");
+  Topology net;
+  const auto two = net.serve("10.2.0.2:8080");
+  std::vector<std::string> events;
+  BalancerOptions options;
+  options.on_verdict = [&events](const std::string& what, const std::string& text) {
+    events.push_back(what + ": " + text);
+  };
+  Node node{net.node, options};
+  node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
+  node.add(task("2", {literal("11.0.0.1", 80)}, {"10.2.0.2:8080"}));
+  // These clients connect one at a time, so the probe has a second before the next SYN.
+  CHECK(outcomes(net.client, "11.0.0.1:80", 20) == std::set<std::string>{"10.2.0.2:8080"});
+  CHECK(node.wait_for_metric("muster_lb_ejected_backends", 1));
+  const auto lines = node.call([&events](Balancer&) { return events; });
+  REQUIRE(lines.size() == 1);
+  CHECK(lines[0].starts_with("ejected: "));
+  CHECK(contains_all(lines[0], {"11.0.0.1:80/tcp", "10.2.0.1:8080", "refused"}));
 }
 
 TEST_CASE("an unreachable backend host delays clients but fails no connection") {
