@@ -83,15 +83,17 @@ TEST_CASE("no client is refused during a rolling restart of backends that are sl
   CHECK(answers(net.client, "11.0.0.1:80", 20).size() == 2);
   CHECK(node.metric("muster_lb_ejected_backends") == 0);
   const auto lines = node.call([&events](Balancer&) { return events; });
-  // If two clients are refused before the probe runs, a report of a timeout precedes the refusal.
-  for (const std::string outcome : {"refused", "restored"}) {
-    for (const std::string backend : {"10.2.0.1:8080", "10.2.0.2:8080"}) {
-      CAPTURE(outcome);
-      CAPTURE(backend);
-      CHECK(std::ranges::count_if(lines, [&](const std::string& line) {
-              return contains_all(line, {"11.0.0.1:80/tcp", backend, outcome});
-            }) == 1);
-    }
+  for (const std::string backend : {"10.2.0.1:8080", "10.2.0.2:8080"}) {
+    CAPTURE(backend);
+    const auto count_reports = [&](const char* kind, const char* text) {
+      return std::ranges::count_if(lines, [&](const std::string& line) {
+        return line.starts_with(kind) && contains_all(line, {"11.0.0.1:80/tcp", backend, text});
+      });
+    };
+    CHECK(count_reports("ejected: ", "refused") == 1);
+    CHECK(count_reports("back: ", "restored") == 1);
+    // If two clients are refused before the probe runs, the daemon first reports a timeout.
+    CHECK(count_reports("ejected: ", "timed out") <= 1);
   }
 }
 
