@@ -2,6 +2,8 @@
 
 #include <array>
 #include <cerrno>
+#include <fstream>
+#include <limits>
 #include <map>
 #include <string>
 #include <string_view>
@@ -145,35 +147,63 @@ bool lacks_link_type(std::string_view type) {
   return !done && done.error().value() == EOPNOTSUPP;
 }
 
+constexpr const char* kProbeTable = "muster_feature_probe";
+constexpr std::string_view kProbeChain = "probe";
+
 /// Writes a table that uses one chain type or expression. The last message is the probe itself.
 class ProbeTable : private nft::TableWriter {
  public:
   ProbeTable(netlink::Writer& out, netlink::Socket& socket, const Description& description)
-      : TableWriter{out, socket, "muster_feature_probe",
+      : TableWriter{out, socket, kProbeTable,
                     description.family == NFPROTO_IPV6 ? Family::v6 : Family::v4} {
-    constexpr std::string_view kChain = "probe";
     table("");
     if (description.probe == Probe::chain_type) {
-      hook(kChain, NF_INET_LOCAL_OUT, description.kernel_name, 0);
+      hook(kProbeChain, NF_INET_LOCAL_OUT, description.kernel_name, 0);
       return;
     }
-    chain(kChain);
+    chain(kProbeChain);
     // Without arguments, a known expression is accepted or rejected as invalid.
-    rule(kChain, [&] { expression(description.kernel_name, [] {}); });
+    rule(kProbeChain, [&] { expression(description.kernel_name, [] {}); });
   }
 };
 
-/// The batch has no end, so the kernel checks it and then discards it, as for `nft --check`.
-bool lacks_nftables_part(netlink::Socket& netfilter, const Description& description) {
+/// Writes a table whose last message is a rule that changes the IP header.
+class HeaderChangeTable : private nft::TableWriter {
+ public:
+  HeaderChangeTable(netlink::Writer& out, netlink::Socket& socket)
+      : TableWriter{out, socket, kProbeTable, Family::v4} {
+    table("");
+    chain(kProbeChain);
+    rule(kProbeChain, [this] {
+      load_source(nft::kReg);
+      store_source(nft::kReg);
+    });
+  }
+};
+
+/// Returns true if the kernel rejects only the last message of `Table`, and does so with
+/// `expected`. The batch has no end, so the kernel checks it and then discards it, as for `nft
+/// --check`.
+template <class Table, class... Arguments>
+bool is_rejected_with(int expected, netlink::Socket& netfilter, const Arguments&... arguments) {
   netlink::Writer out;
   nft::begin_batch(out, netfilter.next_sequence());
-  const ProbeTable table{out, netfilter, description};
+  const Table table{out, netfilter, arguments...};
   out.flag_last(NLM_F_ACK);
   std::map<std::uint32_t, int> errors;  // by sequence number
   (void)netfilter.pipeline(out.bytes(), [&errors](std::uint32_t sequence, const ErrorCode& error) {
     errors[sequence] = error.value();
   });
-  return errors == std::map<std::uint32_t, int>{{netfilter.sequence(), ENOENT}};
+  return errors == std::map<std::uint32_t, int>{{netfilter.sequence(), expected}};
+}
+
+/// Only the initial user namespace has one mapping for all user IDs (user_namespaces(7)).
+bool is_in_user_namespace() {
+  std::uint32_t inside = 0;
+  std::uint32_t outside = 0;
+  std::uint32_t count = 0;
+  return std::ifstream{"/proc/self/uid_map"} >> inside >> outside >> count &&
+         count != std::numeric_limits<std::uint32_t>::max();
 }
 
 bool lacks(netlink::Socket& netfilter, const Description& description) {
@@ -182,7 +212,7 @@ bool lacks(netlink::Socket& netfilter, const Description& description) {
       return !nft::is_there(netfilter);
     case Probe::chain_type:
     case Probe::expression:
-      return lacks_nftables_part(netfilter, description);
+      return is_rejected_with<ProbeTable>(ENOENT, netfilter, description);
     case Probe::version:
       return is_linux_older_than(5, 10);
     case Probe::conntrack:
@@ -265,6 +295,15 @@ ErrorCode explain_rejected_batch(netlink::Socket& netfilter, netlink::Bytes batc
   if (missing.empty()) return error;
   netfilter.keep_detail({});
   return missing_features_error(missing);
+}
+
+bool are_header_changes_forbidden() {
+  static const bool is_forbidden = [] {
+    if (!is_in_user_namespace()) return false;
+    auto netfilter = netlink::Socket::open(NETLINK_NETFILTER);
+    return netfilter && is_rejected_with<HeaderChangeTable>(EPERM, *netfilter);
+  }();
+  return is_forbidden;
 }
 
 }  // namespace muster

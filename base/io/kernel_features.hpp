@@ -53,4 +53,12 @@ KernelFeatures find_missing_features(netlink::Socket& netfilter, const KernelFea
 ErrorCode explain_rejected_batch(netlink::Socket& netfilter, netlink::Bytes batch,
                                  const ErrorCode& error);
 
+/// Returns true if this process is in a user namespace, and the kernel rejects nftables rules that
+/// change packet headers there. Recent kernels do that with EPERM, even for CAP_NET_ADMIN.
+bool are_header_changes_forbidden();
+
+/// The cause to report if are_header_changes_forbidden() is true.
+inline constexpr const char* kHeaderChangesForbidden =
+    "this kernel forbids nftables rules that change packet headers in a user namespace";
+
 }  // namespace muster

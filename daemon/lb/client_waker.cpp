@@ -9,6 +9,7 @@
 #include <boost/asio/post.hpp>
 
 #include "base/io/either.hpp"
+#include "base/io/kernel_features.hpp"
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
 #include "daemon/config.hpp"
@@ -112,9 +113,12 @@ boost::asio::awaitable<void> ClientWaker::run() {
                                                  [&batch] { return lb::send_wakes(batch); });
       const lb::WakeFailures failures = co_await std::move(sending);
       if (failures.count > 0) {
+        const std::string cause =
+            are_header_changes_forbidden()
+                ? kHeaderChangesForbidden
+                : "this requires nf_tables, CAP_NET_ADMIN and CAP_NET_BIND_SERVICE";
         reporter_.report_error(
-            "cannot notify the clients of ended tasks: " + failures.error.message() +
-                "; this requires nf_tables, CAP_NET_ADMIN and CAP_NET_BIND_SERVICE",
+            "cannot notify the clients of ended tasks: " + failures.error.message() + "; " + cause,
             failures.count);
       }
     }

@@ -9,6 +9,7 @@
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <linux/netfilter/nf_tables.h>
 
+#include "base/io/kernel_features.hpp"
 #include "base/io/nft/fields.hpp"
 #include "base/io/nft/tables.hpp"
 #include "lb/io/nft/schema_parts.hpp"
@@ -89,6 +90,8 @@ void VipTableWriter::udp_response_hooks(std::int32_t priority) {
     jump(NFT_GOTO, "udp_request");
   });
   hook(kUdpResponseHook, NF_INET_LOCAL_OUT, "filter", kResponsePriority);
+  // The empty chain stays, because read_optional_rules() recognizes these hooks by it.
+  if (are_header_changes_forbidden()) return;
   rule(kUdpResponseHook, [&] {
     match_protocol(Protocol::udp);
     payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, kReg);

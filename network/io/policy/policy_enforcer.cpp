@@ -12,6 +12,7 @@
 
 #include "base/io/conntrack.hpp"
 #include "base/io/cpu_time.hpp"
+#include "base/io/kernel_features.hpp"
 #include "base/io/named_pool.hpp"
 #include "base/io/nft/table_watch.hpp"
 #include "base/io/rtnetlink.hpp"
@@ -323,6 +324,9 @@ void PolicyEnforcer::Worker::reconcile() {
   if (!outcome) {
     error_ = "cannot apply the nftables table " + std::string{kPolicyTable} + ": " +
              outcome.error().message();
+    if (are_header_changes_forbidden()) {
+      error_ += std::string{"; "} + kHeaderChangesForbidden + ", so run muster as root on the host";
+    }
   } else if (*outcome == nft::TableChange::table) {
     counts_ = PolicyCounts{};
     denials_.clear();
