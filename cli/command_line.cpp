@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdio>
+#include <cstdlib>
 #include <ctime>
 #include <filesystem>
 #include <map>
@@ -67,6 +68,7 @@ class CommandBuilder {
 
   CLI::Option* config() {
     return option("--config", "FILE", given_.config_file, "Read this configuration file")
+        ->each([&is_named = given_.is_config_file_named](const std::string&) { is_named = true; })
         ->capture_default_str();
   }
   void overrides() {
@@ -480,6 +482,10 @@ int print_help(const CLI::App& app, const std::string& name) {
 }  // namespace
 
 std::optional<int> parse(int argc, char** argv, const std::string& version, Arguments& arguments) {
+  if (const char* file = std::getenv("MUSTER_CONFIG_FILE"); file != nullptr && *file != '\0') {
+    arguments.config_file = file;
+    arguments.is_config_file_named = true;
+  }
   CLI::App app{"muster: service discovery and load balancing for Apache Mesos", "muster"};
   app.formatter_fn([](const CLI::App* page, const std::string&, CLI::AppFormatMode) {
     return render_help(*page);

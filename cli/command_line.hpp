@@ -18,8 +18,9 @@ namespace muster::cli::command_line {
 struct Arguments {
   std::string command;
   std::string config_file = "/etc/muster/muster.toml";
-  std::vector<std::string> set;  // section.key=value
-  std::string destination;       // where check-config's file will be installed
+  bool is_config_file_named = false;  // by --config or MUSTER_CONFIG_FILE
+  std::vector<std::string> set;       // section.key=value
+  std::string destination;            // where check-config's file will be installed
   bool print_config = false;
   bool reference = false;
   bool dry_run = false;

@@ -193,7 +193,26 @@ int status_command(Arguments& given) {
   return status;
 }
 
+// Returns true if nothing exists at the default location, and overrides name a source of state.
+// A missing file that the user or the systemd unit has named is always an error.
+bool is_configured_by_overrides_alone(const Arguments& given) {
+  const auto is_absent = [](const std::filesystem::path& path) {
+    std::error_code ignored;
+    return symlink_status(path, ignored).type() == std::filesystem::file_type::not_found;
+  };
+  const std::filesystem::path file = given.config_file;
+  if (given.is_config_file_named || !is_absent(file) || !is_absent(file.parent_path() / "conf.d")) {
+    return false;
+  }
+  const auto variables = config::Overrides::from_environment().environment;
+  return variables.contains("MUSTER_MESOS_MASTERS") || variables.contains("MUSTER_GOSSIP_JOIN") ||
+         std::ranges::any_of(given.set, [](const std::string& setting) {
+           return setting.starts_with("mesos.") || setting.starts_with("gossip.");
+         });
+}
+
 int agent_command(Arguments& given) {
+  if (is_configured_by_overrides_alone(given)) given.config_file = "/dev/null";
   if (!given.print_config) return cli::run_agent(given.config_file, given.set);
   std::fputs(config::print_config(given.config_file, config::Overrides::from_environment(given.set))
                  .c_str(),

@@ -97,7 +97,9 @@ std::string bind_advice(const ErrorCode& error, const std::vector<Endpoint>& wan
     return ": this host does not have that address; correct " + option;
   }
   if (error == errc::permission_denied) {
-    return ": ports below 1024 require root or CAP_NET_BIND_SERVICE, which muster.service grants";
+    return ": ports below 1024 require root or CAP_NET_BIND_SERVICE, which muster.service grants; "
+           "without them, set a higher port in " +
+           option;
   }
   return {};
 }

@@ -86,7 +86,8 @@ TEST_CASE("an address that cannot be listened on comes with what to do") {
   muster::testing::check_mentions(advice(errc::address_in_use), {own(), "dns.listen"});
   muster::testing::check_mentions(advice(errc::address_not_available), {"dns.listen"});
   CHECK(advice(errc::address_not_available).find(own()) == std::string::npos);
-  CHECK(advice(errc::permission_denied).find("CAP_NET_BIND_SERVICE") != std::string::npos);
+  muster::testing::check_mentions(advice(errc::permission_denied),
+                                  {"CAP_NET_BIND_SERVICE", "dns.listen"});
   CHECK(advice(errc::io_error).empty());
 }
 
