@@ -21,11 +21,12 @@ muster_library(dev::io
   HEADERS apps/app_files.hpp cluster/cluster.hpp cluster/cluster_impl.hpp cluster/cni.hpp commands.hpp control.hpp cluster/daemons.hpp fail.hpp cluster/health.hpp
     cluster/agent_server.hpp
     http_server.hpp http_text.hpp cluster/launcher.hpp load/load.hpp marathon/marathon_server.hpp cluster/node.hpp cluster/reaper.hpp run.hpp cluster/sandbox.hpp
-    load/serve.hpp cluster/supervisor.hpp
+    load/serve.hpp cluster/supervisor.hpp cluster/port_forwarder.hpp cluster/user_namespace.hpp
   SOURCES apps/app_files.cpp cluster/cluster.cpp cluster/cni.cpp commands.cpp control.cpp cluster/daemons.cpp cluster/health.cpp
     cluster/agent_server.cpp
     http_server.cpp http_text.cpp cluster/launcher.cpp load/load.cpp
     marathon/marathon_server.cpp cluster/node.cpp cluster/reaper.cpp run.cpp cluster/sandbox.cpp load/serve.cpp cluster/supervisor.cpp
+    cluster/port_forwarder.cpp cluster/user_namespace.cpp
   DEPENDS muster::dev::core muster::base::io muster::metrics::gzip OpenSSL::SSL)
 
 add_executable(muster-dev main.cpp)

@@ -14,6 +14,7 @@
 #include <boost/json/serialize.hpp>
 
 #include "dev/apps/app_files.hpp"
+#include "dev/cluster/user_namespace.hpp"
 #include "dev/control.hpp"
 #include "dev/terminal.hpp"
 
@@ -65,6 +66,9 @@ int say(const std::string& name, const json::object& request) {
     ::unsetenv(proxy);
   }
   ::setenv("PATH", shown(answer.body, "path").c_str(), 1);
+  if (answer.body.contains("config")) {  // a cluster of an earlier release does not send it
+    ::setenv("MUSTER_CONFIG_FILE", shown(answer.body, "config").c_str(), 1);
+  }
   std::vector<char*> words;
   words.reserve(argv.size() + 1);
   for (const std::string& word : argv) words.push_back(const_cast<char*>(word.c_str()));
@@ -167,6 +171,7 @@ int command_exec(const std::string& name, unsigned node, bool container,
     throw std::runtime_error{"the cluster did not return the node's namespaces"};
   char directory[4096];
   if (::getcwd(directory, sizeof directory) == nullptr) std::strcpy(directory, "/");
+  join_user_namespace_of(answer.descriptors[0].get());
   if (::setns(answer.descriptors[0].get(), CLONE_NEWPID) != 0) {
     throw std::runtime_error{std::string{"cannot enter the cluster: "} + std::strerror(errno)};
   }

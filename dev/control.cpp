@@ -3,6 +3,7 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <optional>
 #include <stdexcept>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -20,6 +21,7 @@
 #include "base/io/async.hpp"
 #include "base/io/task_group.hpp"
 #include "base/io/token.hpp"
+#include "dev/cluster/user_namespace.hpp"
 
 namespace muster::dev {
 
@@ -63,10 +65,30 @@ bool send_first(int socket, const std::string& line, const std::vector<UniqueFd>
   return ::sendmsg(socket, &message, MSG_NOSIGNAL) == 1;
 }
 
-bool peer_is_root(int socket) {
+std::optional<ucred> peer_of(int socket) {
   ucred peer{};
   socklen_t size = sizeof peer;
-  return ::getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.uid == 0;
+  if (::getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0) return std::nullopt;
+  return peer;
+}
+
+/// In a user namespace, the user who started the cluster is root.
+bool peer_is_root(int socket) {
+  const auto peer = peer_of(socket);
+  return peer && peer->uid == 0;
+}
+
+UniqueFd connect_to_cluster(const std::string& name) {
+  UniqueFd fd{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+  sockaddr_un address;
+  const socklen_t size = abstract_address(name, address);
+  if (::connect(fd.get(), reinterpret_cast<const sockaddr*>(&address), size) != 0) {
+    throw std::runtime_error{
+        errno == ECONNREFUSED ? "no cluster named \"" + name +
+                                    "\" is running; start one with: muster-dev examples/web.json"
+                              : std::string{"cannot reach the cluster: "} + std::strerror(errno)};
+  }
+  return fd;
 }
 
 }  // namespace
@@ -142,22 +164,20 @@ asio::awaitable<void> ControlServer::join() {
   return impl_->tasks.join();
 }
 
-ControlClient::ControlClient(const std::string& name)
-    : socket_{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0)} {
-  sockaddr_un address;
-  const socklen_t size = abstract_address(name, address);
-  if (::connect(socket_.get(), reinterpret_cast<const sockaddr*>(&address), size) != 0) {
-    throw std::runtime_error{
-        errno == ECONNREFUSED ? "no cluster named \"" + name +
-                                    "\" is running; start one with: muster-dev examples/web.json"
-                              : std::string{"cannot reach the cluster: "} + std::strerror(errno)};
+ControlClient::ControlClient(const std::string& name) : socket_{connect_to_cluster(name)} {
+  // A cluster in a user namespace cannot tell root from any other foreign user. Its owner also
+  // controls what `exec` runs, so that must not run as root.
+  const auto owner = peer_of(socket_.get());
+  if (owner && owner->uid != 0 && ::geteuid() == 0) {
+    become_user(owner->uid, owner->gid);
+    socket_ = connect_to_cluster(name);
   }
 }
 
 ControlAnswer ControlClient::call(const json::object& request,
                                   const std::function<void(const std::string&)>& progress) {
-  if (::geteuid() != 0) {
-    throw std::runtime_error{"controlling the cluster requires root. Try: sudo " +
+  if (const auto owner = peer_of(socket_.get()); !owner || owner->uid != ::geteuid()) {
+    throw std::runtime_error{"controlling another user's cluster requires root. Try: sudo " +
                              std::filesystem::read_symlink("/proc/self/exe").string() + " ..."};
   }
   const std::string line = json::serialize(request) + "\n";

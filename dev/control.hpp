@@ -12,8 +12,8 @@
 #include "base/io/unique_fd.hpp"
 
 /// How subcommands talk to a running cluster: one JSON object a line, over a SOCK_STREAM abstract
-/// unix socket @muster-dev-NAME, root only. An answer may carry descriptors; lines with
-/// "progress" may come before it.
+/// unix socket @muster-dev-NAME, for the cluster's owner only. An answer may carry descriptors;
+/// lines with "progress" may come before it.
 namespace muster::dev {
 
 /// Binds @muster-dev-NAME. Throws std::system_error; address_in_use means that NAME runs.
@@ -45,6 +45,7 @@ class ControlServer {
 /// when the answer is {"error": ...}.
 class ControlClient {
  public:
+  /// If root connects to another user's cluster, the process permanently becomes that user.
   explicit ControlClient(const std::string& name);
   ControlAnswer call(const boost::json::object& request,
                      const std::function<void(const std::string&)>& progress = {});

@@ -140,6 +140,9 @@ class CommandLine {
         ->type_name("SECONDS")
         ->check(CLI::Range(0.1, 86400.0))
         ->capture_default_str();
+    app_.add_option("--status-port", run_.status_port,
+                    "Serve node 1's status page on this port of 127.0.0.1 (default: a free port)")
+        ->type_name("PORT");
     app_.add_option("--ready-file", run_.ready_file,
                     "Create this file when all apps are running and all nodes are ready")
         ->type_name("FILE");
@@ -312,6 +315,9 @@ class CommandLine {
         ->type_name("SECONDS")
         ->check(CLI::Range(0.1, 86400.0).description(""))
         ->capture_default_str();
+    load->add_option("--while-file", load_.while_file,
+                     "Continue after --seconds for as long as this file exists")
+        ->type_name("FILE");
     load->add_option("--timeout", load_.timeout_seconds,
                      "Fail a request after this long, from 0.01 to 3600")
         ->type_name("SECONDS")

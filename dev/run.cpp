@@ -7,9 +7,11 @@
 #include <utility>
 
 #include "base/file_text.hpp"
+#include "base/io/capabilities.hpp"
 #include "base/text.hpp"
 #include "dev/apps/app_files.hpp"
 #include "dev/cluster/supervisor.hpp"
+#include "dev/cluster/user_namespace.hpp"
 
 namespace muster::dev {
 
@@ -70,6 +72,7 @@ void run_named_cluster(const std::string& name, const RunOptions& options) {
   ClusterOptions cluster;
   cluster.name = name;
   cluster.nodes = options.nodes;
+  cluster.status_port = options.status_port;
   cluster.source = options.source;
   if (options.edge) cluster.haproxy = find_haproxy();
   cluster.marathon = options.marathon;
@@ -89,12 +92,14 @@ void run_named_cluster(const std::string& name, const RunOptions& options) {
   if (!options.extra_config.empty()) {
     cluster.extra_config = muster::text_of_file(read_file(options.extra_config));
   }
+  if (::geteuid() != 0 || !has_namespace_capabilities()) {
+    enter_new_user_namespace();
+    cluster.is_rootless = true;
+    // An ordinary user's PATH lacks the directories of nft and sysctl.
+    ::setenv("PATH", (caller_path() + ":/usr/sbin:/sbin").c_str(), 1);
+  }
   cluster.path = program_directory() + ":" + fs::path{cluster.muster}.parent_path().string() + ":" +
                  caller_path();
-  if (::geteuid() != 0) {
-    throw std::runtime_error{"creating network namespaces requires root. Try: sudo " +
-                             fs::read_symlink("/proc/self/exe").string() + " ..."};
-  }
   std::string ready_file = options.ready_file;
   if (!ready_file.empty()) ready_file = fs::absolute(ready_file).string();
   supervise(std::move(cluster), ready_file);

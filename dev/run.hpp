@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,7 @@ struct RunOptions {
   bool slow_acknowledgements = false;
   double reconciliation_seconds = 600;  // Marathon's default
   std::string ready_file;
+  std::uint16_t status_port = 0;  // 0 selects a free port
 };
 
 /// Runs the cluster `name` until it stops, then exits. Throws UsageError, or std::runtime_error

@@ -14,6 +14,7 @@
 #include <boost/asio/as_tuple.hpp>
 
 #include "base/endpoint.hpp"
+#include "base/io/either.hpp"
 #include "base/io/token.hpp"
 #include "base/label.hpp"
 #include "dev/cluster/cluster_impl.hpp"
@@ -46,11 +47,6 @@ void mount_private() {
       ::mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, nullptr) != 0) {
     throw std::system_error{errno, std::generic_category(), "cannot mount /run and /proc"};
   }
-}
-
-asio::awaitable<void> sleep_for(Duration time) {
-  asio::steady_timer timer{co_await asio::this_coro::executor, time};
-  co_await timer.async_wait(asio::use_awaitable);
 }
 
 /// The first named VIP an app asks for, as something to type; empty if there is none.
@@ -167,6 +163,11 @@ int Cluster::run() {
       [this](boost::json::object request, ControlServer::Progress progress) {
         return control(std::move(request), std::move(progress));
       });
+  if (handles_.status_listener.valid()) {
+    status_page_ =
+        std::make_unique<PortForwarder>(io_.get_executor(), std::move(handles_.status_listener),
+                                        network_.nodes.front().spaces.net.get(), kMetricsPort);
+  }
   greet();
   vip_ = first_vip(options_.apps);
   launcher_->start(std::move(options_.apps));
@@ -220,6 +221,10 @@ void Cluster::start_agents() {
   master_->subscribe_framework(now);
 }
 
+std::string Cluster::status_url() const {
+  return status_page_ ? "http://127.0.0.1:" + std::to_string(status_page_->port()) + "/" : "";
+}
+
 void Cluster::greet() {
   const std::string last = std::to_string(options_.nodes);
   terminal_.line("muster-dev: cluster \"" + options_.name + "\", " + last +
@@ -239,6 +244,12 @@ void Cluster::greet() {
   std::string table = aligned(rows, "  ");
   table.pop_back();
   terminal_.line(table);
+  if (options_.is_rootless) {
+    terminal_.line(
+        "Running in a user namespace. The bpf driver needs root. On recent kernels, so do network "
+        "policy and two load balancer rules, which each daemon's log then names.");
+  }
+  if (status_page_) terminal_.line("Status page of node1: " + status_url());
   const std::string name = name_option();
   terminal_.line("In another terminal: muster-dev ps" + name + "; muster-dev exec" + name +
                  " 1 -- sh; muster-dev logs" + name + " 1");
@@ -462,6 +473,7 @@ asio::awaitable<ControlAnswer> Cluster::show() {
                        : master_->has_recovered_agents()          ? "agents coming back"
                                                                   : "leading";
   out.body["marathon"] = marathon_server_->state();
+  out.body["status_url"] = status_url();
   out.body["nodes"] = std::move(nodes);
   out.body["tasks"] = std::move(tasks);
   co_return out;
@@ -495,6 +507,7 @@ ControlAnswer Cluster::enter(unsigned number, bool container) {
   out.descriptors.push_back(copy_of(node.spaces.mount));
   out.descriptors.push_back(copy_of(node.spaces.uts));
   out.body["path"] = options_.path;
+  out.body["config"] = kNodeConfigFile;
   return out;
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
@@ -29,14 +30,17 @@ struct ClusterOptions {
   MarathonOptions marathon_options;
   /// The master learns that a task runs before it has passed on its TASK_STARTING.
   bool slow_acknowledgements = false;
-  bool color = false;  // the terminal can rewrite its last line
+  bool is_rootless = false;       // the cluster runs in its own user namespace
+  std::uint16_t status_port = 0;  // on the host's loopback interface; 0 selects a free port
+  bool color = false;             // the terminal can rewrite its last line
 };
 
 /// What the cluster's own process (pid 1 of its namespace) inherits from the supervisor.
 struct ClusterHandles {
-  UniqueFd control;    // listening
-  UniqueFd life;       // closed when the supervisor is gone; "ready" is written to it once
-  UniqueFd host_proc;  // the host's /proc, for the pids people see there
+  UniqueFd control;          // listening
+  UniqueFd life;             // closed when the supervisor is gone; "ready" is written to it once
+  UniqueFd host_proc;        // the host's /proc, for the pids people see there
+  UniqueFd status_listener;  // on the host's loopback interface; invalid if that is down
   int host_pid = -1;
 };
 

@@ -16,6 +16,7 @@
 #include "dev/cluster/daemons.hpp"
 #include "dev/cluster/launcher.hpp"
 #include "dev/cluster/node.hpp"
+#include "dev/cluster/port_forwarder.hpp"
 #include "dev/control.hpp"
 #include "dev/http_server.hpp"
 #include "dev/marathon/marathon_server.hpp"
@@ -39,6 +40,7 @@ class Cluster {
   void start_masters();
   void start_agents();
   void start_marathon();
+  std::string status_url() const;
   void greet();
   std::string name_option() const;  // " --name NAME", where it is needed
   void publish();
@@ -96,6 +98,7 @@ class Cluster {
   std::unique_ptr<Daemons> daemons_;
   std::unique_ptr<Launcher> launcher_;
   std::unique_ptr<ControlServer> control_;
+  std::unique_ptr<PortForwarder> status_page_;  // null without a listener
   TaskGroup tasks_;
 };
 

@@ -121,12 +121,11 @@ bool Daemons::start(unsigned number) {
   const UniqueFd log{
       ::open(log_of(number).c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644)};
   try {
-    daemon.pid =
-        spawn({.argv = {context_.muster, "agent", "--config", "/run/muster-dev/muster.toml"},
-               .environment = {"PATH=" + context_.path, "HOME=/root", "LANG=C.UTF-8"},
-               .directory = "/",
-               .entry = context_.nodes[number - 1].spaces.entry(),
-               .output = log.get()});
+    daemon.pid = spawn({.argv = {context_.muster, "agent", "--config", kNodeConfigFile},
+                        .environment = {"PATH=" + context_.path, "HOME=/root", "LANG=C.UTF-8"},
+                        .directory = "/",
+                        .entry = context_.nodes[number - 1].spaces.entry(),
+                        .output = log.get()});
   } catch (const std::exception& error) {
     daemon.note = error.what();
     context_.report("node" + std::to_string(number) + ": " + error.what());

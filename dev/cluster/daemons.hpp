@@ -9,6 +9,9 @@
 
 namespace muster::dev {
 
+/// The daemon's configuration, as the processes on a node see it.
+inline constexpr const char* kNodeConfigFile = "/run/muster-dev/muster.toml";
+
 /// The `muster agent` of each node. One that ends by itself stays away and is reported: on a dev
 /// machine a crash is to be looked at, not papered over by a restart.
 class Daemons {

@@ -8,6 +8,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <netinet/in.h>
+#include <optional>
 #include <sched.h>
 #include <stdexcept>
 #include <sys/socket.h>
@@ -227,7 +228,8 @@ UniqueFd listen_in(int net, const std::string& address, std::uint16_t port) {
 }
 
 UniqueFd socket_in(int net) {
-  const InNetwork here{net};
+  std::optional<InNetwork> here;
+  if (net >= 0) here.emplace(net);
   UniqueFd fd{::socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)};
   if (!fd.valid()) fail("cannot create a TCP socket");
   return fd;

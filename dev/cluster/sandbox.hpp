@@ -59,7 +59,7 @@ Said ask_tool(const std::vector<std::string>& argv, const std::string& input, co
 /// The same. Throws with what it printed if it fails.
 void run_tool(const std::vector<std::string>& argv, const std::string& input, const Entry& entry);
 
-/// A TCP socket that listens on `address`:`port` in the namespace `net`.
+/// A TCP socket that listens on `address`:`port` in the namespace `net` (-1: the caller's).
 UniqueFd listen_in(int net, const std::string& address, std::uint16_t port);
 /// An unconnected, non-blocking TCP socket in the namespace `net`.
 UniqueFd socket_in(int net);

@@ -14,6 +14,7 @@
 #include <sys/wait.h>
 #include <system_error>
 
+#include "dev/cluster/sandbox.hpp"
 #include "dev/control.hpp"
 #include "dev/fail.hpp"
 
@@ -47,6 +48,16 @@ struct Supervised {
   UniqueFd life;
 };
 
+/// Fails only for a port that the user has chosen, because the cluster works without the page.
+UniqueFd listen_for_status_page(std::uint16_t port) {
+  try {
+    return listen_in(-1, "127.0.0.1", port);
+  } catch (const std::system_error& error) {
+    if (port == 0) return {};
+    throw std::runtime_error{std::string{error.what()} + "; choose another --status-port"};
+  }
+}
+
 Supervised start(ClusterOptions options) {
   ClusterHandles handles;
   try {
@@ -63,7 +74,10 @@ Supervised start(ClusterOptions options) {
   out.life = UniqueFd{ends[0]};
   handles.life = UniqueFd{ends[1]};
   handles.host_proc = UniqueFd{::open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
-  if (::unshare(CLONE_NEWPID) != 0) fail("cannot create a PID namespace");
+  handles.status_listener = listen_for_status_page(options.status_port);
+  if (::unshare(CLONE_NEWPID) != 0) {
+    fail("cannot create a PID namespace, which needs CAP_SYS_ADMIN (in Docker: --privileged)");
+  }
   out.pid = ::fork();
   if (out.pid < 0) fail("fork");
   if (out.pid == 0) {

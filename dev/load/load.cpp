@@ -3,6 +3,7 @@
 #include <cstdio>
 #include <random>
 #include <stdexcept>
+#include <unistd.h>
 
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/io_context.hpp>
@@ -92,7 +93,11 @@ asio::awaitable<void> Load::send_all() {
   const double wall =
       std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
   asio::steady_timer timer{io_};
-  for (std::uint64_t i = 0; i < count; ++i) {
+  const auto is_extended = [this](std::uint64_t sent) {
+    return static_cast<double>(sent) < kMaxRequests &&
+           ::access(options_.while_file.c_str(), F_OK) == 0;
+  };
+  for (std::uint64_t i = 0; i < count || is_extended(i); ++i) {
     const double at = static_cast<double>(i) / options_.rate;
     const TimePoint due =
         start + std::chrono::duration_cast<Clock::duration>(std::chrono::duration<double>{at});

@@ -12,6 +12,7 @@ struct LoadOptions {
   std::string path = "/";
   double rate = 100;  // a second
   double seconds = 10;
+  std::string while_file;  // the load continues after `seconds` while this file exists
   double timeout_seconds = 5;
   bool json = false;
 };

@@ -4,14 +4,12 @@
 #include <cerrno>
 #include <cstring>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/un.h>
 #include <unistd.h>
 #include <utility>
 
-#include <linux/capability.h>
-
+#include "base/io/capabilities.hpp"
 namespace muster::lb::netns {
 namespace {
 
@@ -154,13 +152,7 @@ class HandedSockets final : public netlink::Source {
 }  // namespace
 
 bool may_enter() {
-  __user_cap_header_struct header{.version = _LINUX_CAPABILITY_VERSION_3, .pid = 0};
-  std::array<__user_cap_data_struct, _LINUX_CAPABILITY_U32S_3> data{};
-  if (::syscall(SYS_capget, &header, data.data()) != 0) return false;
-  const auto has = [&](unsigned capability) {
-    return (data[capability / 32].effective >> (capability % 32) & 1U) != 0;
-  };
-  return has(CAP_SYS_ADMIN) && has(CAP_NET_ADMIN);
+  return has_namespace_capabilities();
 }
 
 std::unique_ptr<Gate> make_gate(std::vector<std::string> folders, std::string socket) {
