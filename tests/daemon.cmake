@@ -26,6 +26,7 @@ muster_test(daemon_queries_test LABEL unit
 
 muster_pytest("daemon: missing state, reloads and check-config" e2e/daemon/daemon_test.py)
 muster_pytest("daemon: no exception is silent, and a client's is not fatal" e2e/daemon/exceptions_test.py)
+muster_pytest("daemon: an ordinary user runs a development cluster, or serves a state file" e2e/daemon/unprivileged_test.py LABELS extended)
 muster_pytest("daemon: a blocked or closed log stops nothing" e2e/daemon/blocked_log_test.py)
 muster_pytest("daemon: an address that arrives late or changes needs no manual restart" e2e/daemon/node_address_test.py)
 muster_pytest("daemon: an invalid file is reported" e2e/daemon/invalid_config_test.py)

@@ -6,8 +6,11 @@ muster_script_test("package: cmake --install writes only below its prefix" LABEL
 muster_pytest("package: no driver is omitted silently" package/drivers_test.py LABELS unit)
 muster_pytest("package: a repository keeps its packages and its key" package/repository_test.py LABELS unit)
 muster_pytest("manual: the index, the list of alerts and the production configuration are valid" package/docs_test.py LABELS unit)
-muster_script_test("tooling: dependencies, skips and test reports" LABELS unit
+muster_pytest("tooling: dependencies are installed on any system with APT" package/install_deps_test.py LABELS unit)
+muster_script_test("tooling: builds, skips and test reports" LABELS unit
   COMMAND package/tooling_test.py $<TARGET_FILE:skip_samples>)
+muster_pytest("demo: failed steps, and a machine without namespaces" package/demo_test.py SELECT "not every_step" LABELS extended)
+muster_pytest("demo: an ordinary user passes every step" package/demo_test.py SELECT every_step LABELS timing)
 muster_pytest("tooling: the benchmark runner and its report" package/bench_test.py LABELS unit TIMEOUT 120)
 muster_pytest("tooling: the verdicts of benchmarks" package/bench_verdict_test.py LABELS unit)
 muster_pytest("tooling: lint finds the co_await expressions that GCC 12 miscompiles" package/await_lint_test.py LABELS lint)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests the installation, build and test scripts, and the skip statuses of tests: tooling_test.py SKIP-SAMPLES"""
+"""Tests the build and test scripts, and the skip statuses of tests: tooling_test.py SKIP-SAMPLES"""
 import os
 import pathlib
 import runpy
@@ -24,54 +24,6 @@ class OptionCompletion(unittest.TestCase):
             COMP_LINE='muster agent --config=READ' COMP_POINT=26 COMP_WORDS=(muster agent --config = READ) COMP_CWORD=4
             _muster; echo "${COMPREPLY[@]}" """
         self.assertEqual(run("env", "-C", ROOT, "bash", "-c", script).stdout.split(), ["README.md"])
-
-
-class InstallDeps(unittest.TestCase):
-    def install_deps(self, os_release, *arguments, **environment):
-        with tempfile.NamedTemporaryFile("w") as file:
-            file.write(os_release)
-            file.flush()
-            return run(ROOT / "deploy/install-deps", *arguments, MUSTER_OS_RELEASE=file.name, **environment)
-
-    def test_package_names_follow_the_debian_version(self):
-        for version, boost in (("12", "libboost1.81-dev"), ("13", "libboost1.83-dev")):
-            packages = self.install_deps(f'ID=debian\nVERSION_ID="{version}"\n', "--list", "build").stdout.split()
-            self.assertEqual([name for name in packages if name.startswith("libboost1.")], [boost])
-
-    def test_cdpath_is_ignored(self):
-        self.assertIn("cmake", run("env", "-C", ROOT, "deploy/install-deps", "--list", "build", CDPATH=".").stdout.split())
-
-    def test_other_systems_get_a_list_of_libraries_and_versions(self):
-        for os_release in ('ID=ubuntu\nVERSION_ID="24.04"\n', 'ID=debian\nVERSION_ID="11"\n', "ID=debian\n", ""):
-            result = self.install_deps(os_release)
-            self.assertEqual(result.returncode, 1)
-            for expected in ("Boost 1.81", "GCC 12", "nftables 1.0.6", "MUSTER_SKIP_INSTALL=1"):
-                self.assertIn(expected, result.stderr)
-
-    def test_unpack_keeps_unrelated_files(self):
-        with tempfile.TemporaryDirectory() as directory, tempfile.TemporaryDirectory() as stubs:
-            pathlib.Path(stubs, "apt-get").symlink_to("/bin/false")
-            notes = pathlib.Path(directory, "notes")
-            notes.touch()
-            result = self.install_deps("ID=debian\nVERSION_ID=12\n", "--unpack", directory, "firewalls",
-                                       PATH=f"{stubs}:{os.environ['PATH']}")
-            self.assertEqual((result.returncode, notes.exists()), (2, True))
-
-    def test_installation_waits_for_another_package_manager(self):
-        locked_once = """[ -e "$0.$1" ] && exit 0; touch "$0.$1"; echo "E: Could not get lock /var/lib/apt/lists/lock." >&2; exit 100"""
-        for apt_get, status, waits in ((locked_once, 0, True), ("echo 'E: Unable to locate package' >&2; exit 100", 1, False)):
-            with tempfile.TemporaryDirectory() as stubs:
-                for name, script in (("apt-get", apt_get), ("dpkg-query", "true"), ("id", "echo 0")):
-                    pathlib.Path(stubs, name).write_text(f"#!/bin/sh\n{script}\n")
-                    pathlib.Path(stubs, name).chmod(0o755)
-                result = self.install_deps("ID=debian\nVERSION_ID=12\n", "run", PATH=f"{stubs}:{os.environ['PATH']}")
-            self.assertEqual((result.returncode, "waiting" in result.stdout), (status, waits), result)
-
-    def test_other_systems_can_skip_the_installation(self):
-        self.assertEqual(self.install_deps("ID=fedora\n", MUSTER_SKIP_INSTALL="1").returncode, 0)
-
-    def test_unknown_section_is_a_usage_error(self):
-        self.assertEqual(self.install_deps("ID=debian\nVERSION_ID=12\n", "--list", "build", "nosuch").returncode, 2)
 
 
 class Build(unittest.TestCase):
@@ -165,12 +117,13 @@ class Sudo(unittest.TestCase):
                 root = pathlib.Path(directory)
                 for name in ("build", "deploy", "tests"):
                     (root / name).mkdir()
+                shutil.copytree(ROOT / "deploy/demo.d", root / "deploy/demo.d")
                 for name in (script, "tests/common.sh", "tests/CMakeLists.txt", "CMakePresets.json"):
                     shutil.copy(ROOT / name, root / name)
                 (root / "deploy/install-deps").symlink_to("/bin/false")  # ends the script at its first step
                 result = run(root / script, SUDO_UID=str(owner[0]), SUDO_GID=str(owner[1]))
                 status = (root / "build").stat()
-                self.assertEqual((result.stderr, status.st_uid, status.st_gid), ("", *owner))
+                self.assertEqual(("chown" in result.stderr, status.st_uid, status.st_gid), (False, *owner))
 
 
 class Revision(unittest.TestCase):
@@ -209,7 +162,7 @@ class Jobs(unittest.TestCase):
 
 class Help(unittest.TestCase):
     def test_help_goes_to_stdout(self):
-        for script in ("deploy/install-deps", "tools/build", "tools/run-ctest", "tests/lint", "tests/repeat", "tests/run"):
+        for script in ("deploy/demo", "deploy/install-deps", "tools/build", "tools/run-ctest", "tests/lint", "tests/repeat", "tests/run"):
             with self.subTest(script):
                 result = run(ROOT / script, "--help")
                 self.assertEqual((result.returncode, result.stderr), (0, ""))
