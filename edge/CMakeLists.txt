@@ -5,7 +5,7 @@ muster_library(edge::core
     core/additions.hpp core/runtime_responses.hpp core/apps.hpp core/backends.hpp core/runtime_commands.hpp core/compare.hpp core/config_text.hpp core/host_table.hpp
     core/label_names.hpp core/layout.hpp core/lookup.hpp core/dns_names.hpp core/marathon_lb_config.hpp core/dedicated_section.hpp core/dedicated_values.hpp
     core/port_rules.hpp core/proxy.hpp core/permissions.hpp core/validation.hpp core/routes.hpp core/rules.hpp core/sections.hpp core/rollout.hpp core/slots.hpp
-    core/stats_csv.hpp core/templates.hpp core/label_syntax.hpp
+    core/stats_csv.hpp core/templates.hpp core/label_syntax.hpp core/header_space.hpp
     core/access_rules.hpp core/canaries.hpp core/conditions.hpp core/host_patterns.hpp core/passthrough.hpp core/server_options.hpp
     core/canary_access.hpp core/culprit_search.hpp core/file_selection.hpp core/listeners.hpp
     core/cookies.hpp core/domains.hpp core/empty_apps.hpp core/recovery.hpp core/reload_schedule.hpp core/rule_files.hpp
@@ -15,7 +15,7 @@ muster_library(edge::core
     core/additions.cpp core/runtime_responses.cpp core/apps.cpp core/backends.cpp core/runtime_commands.cpp core/compare.cpp core/config_text.cpp core/host_table.cpp
     core/label_names.cpp core/layout.cpp core/lookup.cpp core/dns_names.cpp core/marathon_lb_config.cpp core/dedicated_values.cpp core/port_rules.cpp
     core/proxy.cpp core/permissions.cpp core/validation.cpp core/routes.cpp core/rules.cpp core/sections.cpp core/rollout.cpp core/slots.cpp
-    core/stats_csv.cpp core/templates.cpp core/label_syntax.cpp
+    core/stats_csv.cpp core/templates.cpp core/label_syntax.cpp core/header_space.cpp
     core/access_rules.cpp core/canaries.cpp core/conditions.cpp core/host_patterns.cpp core/passthrough.cpp core/server_options.cpp
     core/canary_access.cpp core/culprit_search.cpp core/file_selection.cpp core/listeners.cpp
     core/cookies.cpp core/domains.cpp core/empty_apps.cpp core/recovery.cpp core/reload_schedule.cpp core/rule_files.cpp

@@ -2,7 +2,7 @@ find_package(OpenSSL REQUIRED)
 muster_test(edge_core_test LABEL unit PARSERS
   SOURCES unit/edge/runtime_responses_test.cpp unit/edge/apps_test.cpp unit/edge/compare_test.cpp unit/edge/haproxy_test.cpp
     unit/edge/proxy_test.cpp unit/edge/permissions_test.cpp unit/edge/validation_test.cpp unit/edge/routes_property_test.cpp unit/edge/routes_test.cpp unit/edge/rules_test.cpp
-    unit/edge/templates_test.cpp unit/edge/grouping_test.cpp unit/edge/recipes_test.cpp unit/edge/route_sharing_test.cpp
+    unit/edge/templates_test.cpp unit/edge/headers_test.cpp unit/edge/grouping_test.cpp unit/edge/recipes_test.cpp unit/edge/route_sharing_test.cpp
     unit/edge/ownership_test.cpp unit/edge/port_versions_test.cpp unit/edge/recovery_test.cpp unit/edge/ejections_test.cpp
   DEPENDS muster::edge::core muster::edge::certs OpenSSL::Crypto)
 

@@ -57,10 +57,12 @@ constexpr auto kHarmless = std::to_array<std::string_view>({"capture",
                                                             "mode",
                                                             "no",
                                                             "option",
+                                                            "reqadd",
                                                             "reqirep",
                                                             "reqrep",
                                                             "retries",
                                                             "retry-on",
+                                                            "rspadd",
                                                             "rspdel",
                                                             "rspidel",
                                                             "rspirep",
@@ -81,7 +83,10 @@ constexpr auto kAuthConditionWords = std::to_array<std::string_view>(
 /// Returns the length of the supported log format variable at the start of the text, or 0.
 std::size_t variable_length(std::string_view text, bool in_request) {
   for (const std::string_view variable : kFormatVariables) {
-    if (text.starts_with(variable)) return variable.size();
+    if (!text.starts_with(variable)) continue;
+    // A further letter or digit would continue a name such as `%ci`.
+    const bool continues = consists_of(text.substr(1, variable.size()), "") && text != variable;
+    return continues ? 0 : variable.size();
   }
   const std::size_t end = text.find(")]");
   if (!in_request || end == std::string_view::npos) return 0;
@@ -94,11 +99,15 @@ std::size_t variable_length(std::string_view text, bool in_request) {
   return 0;
 }
 
-/// Returns true if the text is a supported log format that is safe between single quotes.
+bool is_printable_ascii(char c) {
+  return c >= ' ' && c <= '~';
+}
+
+/// Returns true if the text is a supported log format. Braces are marathon-lb's placeholders.
 bool is_header_value(std::string_view text, bool in_request) {
   for (std::size_t i = 0; i < text.size(); ++i) {
-    if (text[i] < ' ' || text[i] > '~') return false;
-    if (std::string_view{"'\\{}$"}.find(text[i]) != std::string_view::npos) return false;
+    if (!is_printable_ascii(text[i])) return false;
+    if (std::string_view{"\\{}"}.find(text[i]) != std::string_view::npos) return false;
     if (text[i] != '%') continue;
     const std::size_t length = variable_length(text.substr(i), in_request);
     if (length == 0) return false;
@@ -118,8 +127,29 @@ bool redirects_other_hosts(Words words) {
                            "!host_{cleanedUpHostname}", "path_{backend}"});
 }
 
+/// HAProxy interprets nothing between single quotes, so a quote is escaped outside of them.
 std::string quoted_word(std::string_view text) {
-  return '\'' + std::string{text} + '\'';
+  std::string out = "'";
+  for (const char c : text) {
+    if (c == '\'') out += R"('\')";
+    out += c;
+  }
+  return out + '\'';
+}
+
+/// Appends the character of the escape that follows a backslash. Returns the escape's length.
+std::size_t append_escaped(std::string_view escape, std::string& word) {
+  if (escape.starts_with('x') && escape.size() >= 3) {
+    const auto code =
+        static_cast<char>(parse_number<unsigned>(escape.substr(1, 2), 16).value_or(0));
+    if (is_printable_ascii(code)) {
+      word += code;
+      return 3;
+    }
+  }
+  if (std::string_view{"nrtx"}.find(escape.front()) != std::string_view::npos) word += '\\';
+  word += escape.front();
+  return 1;
 }
 
 class TemplateReader {
@@ -249,8 +279,10 @@ class TemplateReader {
     }
     const bool request = words[0] == "http-request";
     const bool writes = action == "set-header" || action == "add-header";
-    if (writes ? words.size() < 4 || !is_header_value(words[3], request) : action != "del-header") {
-      return false;
+    if (writes ? words.size() < 4 : action != "del-header") return false;
+    if (writes && !is_header_value(words[3], request)) {
+      out_.invalid_headers.push_back(words[2]);
+      return true;
     }
     const auto condition = translate_condition(words.subspan(writes ? 4 : 3), acls_);
     if (!condition || (condition->reads_request && !request)) return false;
@@ -430,7 +462,7 @@ std::vector<std::string> config_words(std::string_view line) {
     } else if (quote == 0 && (c == '"' || c == '\'')) {
       quote = c;
     } else if (c == '\\' && quote != '\'' && i + 1 < line.size()) {
-      words.back() += line[++i];
+      i += append_escaped(line.substr(i + 1), words.back());
     } else {
       words.back() += c;
     }

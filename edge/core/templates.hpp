@@ -33,13 +33,15 @@ struct Template {
 
   // The first words of unsupported directives, for messages. The arguments may contain secrets.
   std::vector<std::string> ignored;
-  std::vector<std::string> restricting;  // directives that may restrict access
+  std::vector<std::string> restricting;      // directives that may restrict access
+  std::vector<std::string> invalid_headers;  // names of headers whose value is unsupported
 };
 
 /// `acls` are those of all the port's templates, because one template may use another's ACL.
 Template read_template(std::string_view value, TemplateScope scope, const Acls& acls);
 
-/// Splits a line into words as HAProxy does, removing quotes, escapes and comments.
+/// Splits a line into words as HAProxy does, removing quotes, escapes and comments. The escapes of
+/// unprintable characters, such as `\n`, stay as they are.
 std::vector<std::string> config_words(std::string_view line);
 
 }  // namespace muster::edge

@@ -17,8 +17,11 @@ namespace {
 /// Returns true if every quote in `line` is closed.
 bool has_balanced_quotes(std::string_view line) {
   char quote = 0;
-  for (const char c : line) {
-    if (c == quote) {
+  for (std::size_t i = 0; i < line.size(); ++i) {
+    const char c = line[i];
+    if (c == '\\' && quote == 0) {
+      ++i;
+    } else if (c == quote) {
       quote = 0;
     } else if (quote == 0 && (c == '\'' || c == '"')) {
       quote = c;

@@ -1,4 +1,4 @@
-"""The ingress's HAProxy process: repeated requests, its file descriptor limit, and an upgrade of muster while it runs."""
+"""The ingress's HAProxy process: repeated requests, its buffers, its file descriptor limit, and an upgrade of muster while it runs."""
 
 import concurrent.futures
 import contextlib
@@ -120,6 +120,46 @@ def test_documented_option_repeats_a_get_that_times_out(node):
     assert send(node, "GET", "/close/1", False) == (200, 2)
     assert send(node, "POST", "/close/1", False) == (504, 1)
     assert send(node, "GET", "/close/99", False) == (None, 2)
+    assert not node.reported()
+
+
+class LargePage(ingress.Instance):
+    """Responds to a POST request with 50 kB, and with the length of the request header X-Added."""
+
+    def do_GET(self):
+        self.respond(200)
+
+    def do_POST(self):
+        self.read_body()
+        self.respond(200, "x" * 50_000, {"X-Added-Length": str(len(self.headers.get("X-Added", "")))})
+
+
+def post_large_request(app):
+    """Returns the status and the headers of the response."""
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", timeout=20)) as client:
+        client.request("POST", "/", b"x" * 50_000, {"Host": f"{app}.test", "Cookie": "a=" + "c" * 14_000})
+        response = client.getresponse()
+        response.read()
+        return response.status, response.headers
+
+
+def test_large_added_headers_fit_into_large_messages(node):
+    policy = "default-src 'self'" + " https://cdn.example.org" * 160
+    largest_small = "p" * 757  # with muster's own headers, this must fit into HAProxy's default buffers
+    node.stream([app_task("small", 0, STICKY="true", BACKEND_HTTP_OPTIONS=f"rspadd X-A:{largest_small}\nreqadd X-A:{largest_small}")], LargePage)
+    node.start()
+    ingress.wait_for_app("small.test")
+    assert "tune.maxrewrite" not in (node.files / "haproxy.cfg").read_text()
+    assert post_large_request("small")[0] == 200
+
+    node.add_task(app_task("large", 1, BACKEND_HTTP_OPTIONS=f'http-response set-header Content-Security-Policy "{policy}"',
+                           BACKEND_HEAD=f"rspadd X-A:{'a' * 1900}\nreqadd X-Added:{'a' * 2000}"))
+    ingress.wait_for_app("large.test")
+    wait_until(node.is_settled, "HAProxy has reloaded")
+    for _ in range(5):
+        status, headers = post_large_request("large")
+        assert (status, headers["Content-Security-Policy"], headers["X-A"], headers["X-Added-Length"]) == (200, policy, "a" * 1900, "2000")
+        assert post_large_request("small")[0] == 200
     assert not node.reported()
 
 

@@ -120,6 +120,29 @@ TEST_CASE("edge: a port that loses its backend no longer waits for slots") {
   CHECK(!node.proxy.placement_of(port).backend.empty());
 }
 
+TEST_CASE("edge: the main file changes only while one port adds large headers") {
+  Cluster cluster;
+  Node node = started(cluster, 1);
+  const std::string original = node.files.at("haproxy.cfg");
+  const auto add_app = [&](const std::string& name, std::size_t header_size) {
+    Labels labels = labels_of(name + ".example.org");
+    labels["HAPROXY_0_BACKEND_HTTP_OPTIONS"] = "rspadd X-A:" + std::string(header_size, 'a');
+    Task task = task_of('/' + name, static_cast<unsigned>(header_size), labels);
+    cluster.put(task);
+    node.reconcile(cluster.take());
+    node.reload();
+    return task;
+  };
+  add_app("small", 600);
+  add_app("medium", 700);
+  CHECK(node.files.at("haproxy.cfg") == original);
+  const Task large = add_app("large", 1100);
+  CHECK(node.files.at("haproxy.cfg").find("tune.maxrewrite") != std::string::npos);
+  cluster.erase(large);
+  node.reconcile(cluster.take());
+  CHECK(node.files.at("haproxy.cfg") == original);
+}
+
 TEST_CASE("edge: reconciling in steps on a copy gives the same commands and files") {
   Cluster cluster;
   Node node = started(cluster, 5);

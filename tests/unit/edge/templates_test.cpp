@@ -17,6 +17,7 @@ std::string shown(const Template& found) {
   for (const auto& host : found.hosts) out += "host: " + host + '\n';
   for (const auto& line : found.ignored) out += "left out: " + line + '\n';
   for (const auto& line : found.restricting) out += "guards: " + line + '\n';
+  for (const auto& name : found.invalid_headers) out += "invalid: " + name + '\n';
   return out;
 }
 
@@ -69,6 +70,10 @@ TEST_CASE("edge templates: known directives are translated") {
       {"compression algo gzip\n", "compression algo gzip\n"},
       {"  option  httpchk GET {healthCheckPath} HTTP/1.1\\r\\nHost:\\ www\n", ""},
       {"  rspadd X-Frame-Options:\\ DENY", "http-response add-header X-Frame-Options 'DENY'\n"},
+      {R"(  rspadd Content-Security-Policy:\ default-src\ \'self\')",
+       "http-response add-header Content-Security-Policy 'default-src '\\''self'\\'''\n"},
+      {R"(  rspadd X-A:\ a\;\ b)", "http-response add-header X-A 'a; b'\n"},
+      {"  http-request set-header X-A %ci:%cp", "http-request set-header X-A '%ci:%cp'\n"},
       {"  balance source", "balance: source \n"},
       {"  acl host_{cleanedUpHostname} hdr_end(host) -i {hostname}\n"
        "  use_backend {backend} if host_{cleanedUpHostname}\n",
@@ -93,9 +98,12 @@ TEST_CASE("edge templates: other directives are reported, and may disable the po
       {"  errorfile 503 /x", "left out: errorfile 503\n"},
       {"  mode http", "left out: mode http\n"},
       {"  timeout server soon", "left out: timeout server\n"},
-      {"  http-request set-header Authorization %[env(TOKEN)]",
-       "left out: http-request set-header\n"},
-      {"  http-response set-header X-A \"b' c\"", "left out: http-response set-header\n"},
+      {"  http-request set-header Authorization %[env(TOKEN)]", "invalid: Authorization\n"},
+      {R"(  http-response set-header X-A "a\r\nX-B: b")", "invalid: X-A\n"},
+      {R"(  http-response set-header X-A a\x0ab)", "invalid: X-A\n"},
+      {R"(  rspadd Report-To:\ {{}})", "invalid: Report-To\n"},
+      {R"(  rspadd X-A:\ b if { path /a })", "left out: rspadd\n"},
+      {R"(  reqadd X-A:\ b if unknown)", "left out: reqadd\n"},
       {"  http-response add-header X-A b if { path /a }", "left out: http-response add-header\n"},
       {"  server {serverName} {host_ipv4}:{servicePort} {cookieOptions}", "guards: server\n"},
       // These directives may restrict access.
