@@ -91,13 +91,18 @@ boost::asio::awaitable<void> DeadConnections::keep_connected() {
 boost::asio::awaitable<void> DeadConnections::keep_unreachable() {
   auto probing = probe_endpoints(endpoint_set(suspects_), kDepartedProbeTimeout);
   const std::map<Endpoint, ProbeResult> results = co_await std::move(probing);
-  lb::DepartedEndpoints responding;
+  lb::DepartedEndpoints accepting;
+  lb::DepartedEndpoints newly_refusing;
   for (const auto& one : std::exchange(suspects_, {})) {
     const ProbeResult result = results.at(one.endpoint);
-    const bool responds = result == ProbeResult::accepted || result == ProbeResult::refused;
-    (responds ? responding : suspects_).push_back(one);
+    (result == ProbeResult::accepted ? accepting : suspects_).push_back(one);
+    if (departed_.record_refusal(one, result == ProbeResult::refused))
+      newly_refusing.push_back(one);
   }
-  release(responding);
+  release(accepting);
+  // A host that refuses may have rebooted, and then resets each connection that gets a keepalive.
+  // It stays a suspect, because its NAT may instead forward them to a container that is gone.
+  waker_.wake(connections_to(newly_refusing), lb::Wake::keepalive);
 }
 
 boost::asio::awaitable<void> DeadConnections::keep_replaceable() {

@@ -40,8 +40,7 @@ class DeadConnections {
   /// Runs `work` on the conntrack thread, and adds its CPU time to the round's.
   boost::asio::awaitable<void> run_metered(std::function<void()> work);
   lb::TcpConnections connections_to(const lb::DepartedEndpoints& departed) const;
-  /// Forgets endpoints whose host responds. A keepalive ends the connections that the host has
-  /// lost.
+  /// Forgets endpoints that are alive. A keepalive ends the connections that their host has lost.
   void release(const lb::DepartedEndpoints& responding);
 
   Runtime& runtime_;

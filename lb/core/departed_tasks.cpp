@@ -121,6 +121,11 @@ bool DepartedTasks::start_waiting(const DepartedEndpoint& departed) {
   return true;
 }
 
+bool DepartedTasks::record_refusal(const DepartedEndpoint& departed, bool has_refused) {
+  Progress* progress = find(departed);
+  return progress != nullptr && !std::exchange(progress->is_refusing, has_refused) && has_refused;
+}
+
 bool DepartedTasks::retry(const DepartedEndpoint& departed) {
   Progress* progress = find(departed);
   if (progress == nullptr) return false;

@@ -58,6 +58,8 @@ class DepartedTasks {
   /// Marks the endpoint as waiting until a task of its app or VIP begins to serve. Returns false if
   /// it was already waiting, in which case a search of the view would find nothing new.
   bool start_waiting(const DepartedEndpoint& departed);
+  /// Records whether the endpoint has refused a probe. Returns true if it has begun to refuse.
+  bool record_refusal(const DepartedEndpoint& departed, bool has_refused);
   /// Makes the next round repeat an inconclusive check. After kMaxAttempts, it forgets the endpoint
   /// instead and returns false.
   bool retry(const DepartedEndpoint& departed);
@@ -65,6 +67,7 @@ class DepartedTasks {
  private:
   struct Progress {
     bool is_waiting = false;
+    bool is_refusing = false;
     unsigned attempts = 0;
   };
   struct Entry {

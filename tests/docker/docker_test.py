@@ -15,6 +15,7 @@ import threading
 import pytest
 
 from testkit import mesos, poll, require_programs, wait_until
+from testkit.connections import Connection, has_ended
 from testkit.docker import PORT, SETTINGS, Engine, engine_path, request
 from testkit.overlay import UPSTREAM, Overlay, dns_query, network_config
 from testkit.programs import MUSTER, SOURCE, run
@@ -469,6 +470,30 @@ def test_static_vip_follows_a_port_to_another_container(site):
     finally:
         successor.remove()
         site.containers["shop2"] = engine.launch("shop2", "shop", 31001)
+
+
+@pytest.mark.parametrize("number", [1, 2])
+def test_clients_behind_the_published_port_of_a_removed_container_are_reset(site, number):
+    """The test holds the servers' sockets, so these send no FIN before Docker removes the interface, as with a slow reader."""
+    engine, other = site.engines[number - 1], site.engines[2 - number]
+    vip, clients = f"11.9.5.{number}", {"node": other.node, "container": site.containers[f"web{other.node.number}"]}
+    stopped = engine.launch("stopped", "bridge", 31002)
+    site.report(stopped, vip, 31002)
+    expect_responses(clients, {vip: "stopped"})
+    stopped.close()
+    with contextlib.ExitStack() as stack:
+        listener = stack.enter_context(stopped.listen(PORT))
+        connections = [stack.enter_context(contextlib.closing(Connection.open(client, address, listener)))
+                       for client in clients.values() for address in ((vip, 80), (engine.node.address, 31002))]
+        replacement = engine.launch("replacement", "bridge", 31003)
+        stack.callback(replacement.remove)
+        stack.callback(site.tasks.pop, "replacement")
+        site.report(replacement, vip, 31003)
+        engine.docker("rm", "--force", "stopped")
+        site.tasks["stopped"]["state"] = site.tasks["stopped"]["statuses"][0]["state"] = "TASK_KILLED"
+        stack.callback(site.tasks.pop, "stopped")
+        wait_until(lambda: all(has_ended(one.client) for one in connections), "the connections end",
+                   detail=lambda: [has_ended(one.client) for one in connections])
 
 
 def test_overlay_containers_reach_each_other_and_all_vips(site):

@@ -15,7 +15,7 @@ import pytest
 from testkit import mesos, require_ipv6, wait_until
 from testkit.connections import Connection, close_silently, has_ended
 from testkit.drivers import DRIVER, balanced_by_driver, daemon_program
-from testkit.policy import ALLOWED, PolicyOverlay, connect_tcp, policy_config
+from testkit.policy import ALLOWED, REFUSED, PolicyOverlay, connect_tcp, policy_config
 
 RESETS = 'muster_lb_connection_resets_total{reason="dead"}'
 SINGLE = {"labels": {"labels": mesos.labels({"MUSTER_SINGLE": "true"})}}
@@ -39,7 +39,7 @@ class Service:
         return task
 
     def announce(self, task):
-        port = mesos.port(80, f"{self.vips[0]}:80", f"[{self.vips[1]}]:80")
+        port = mesos.port(80, *(f"[{vip}]:80" if ":" in vip else f"{vip}:80" for vip in self.vips))
         self.scene.announce(task, discovery={"visibility": "FRAMEWORK", "name": self.name, "ports": {"ports": [port]}}, **self.fields)
         wait_until(lambda: self.is_listed(task) and self.vips_work(), f"the VIPs of {self.name} work")
 
@@ -110,6 +110,25 @@ def scene():
         yield scene
 
 
+class PublishedService(Service):
+    """Clients on other nodes reach its tasks through a host port, which needs IPv4 and no policy labels."""
+
+    host_ports = itertools.count(31000)
+
+    def __init__(self, scene, name):
+        super().__init__(scene, name, [])
+        self.connections = {(client, address): Connection.open(scene.clients[client], address, self.task.sockets[0]) for client in ("host", "bridge")
+                            for address in ((self.vips[0], 80), (self.task.node.address, self.task.ports[0][0]))}
+        for connection in self.connections.values():
+            scene.stack.callback(connection.close)
+
+    def launch(self):
+        self.vips = self.vips[:1]
+        task = self.scene.attach(self.scene.nodes[1], self.name, ports=[(next(self.host_ports), 80, "tcp")])
+        self.announce(task)
+        return task
+
+
 def has_wake_table(scene):
     return "muster_wake" in scene.node.sh("nft list tables")
 
@@ -152,13 +171,32 @@ def test_dead_connections_are_reset_and_reported(scene):
                    detail=lambda: scene.node.sh("cat /proc/net/ip_vs_conn"))
 
 
+def test_clients_of_a_removed_container_are_reset_although_its_host_port_refuses(scene):
+    removed, closing = PublishedService(scene, "removed"), PublishedService(scene, "closing")
+    for service in (removed, closing):
+        service.launch()
+    removed.task.call("DEL", removed.task.ports)
+    closing.task.sockets[0].close()
+    assert connect_tcp(scene.node, removed.task.node.address, removed.task.ports[0][0]) == REFUSED
+    closing.end()
+    removed.end()
+    removed.wait_for_resets()
+    assert " 4 connections" in wait_until(removed.reports)[0]
+    wait_until(lambda: not has_wake_table(scene), "the daemon removes its table")
+    assert (closing.broken(), closing.reports()) == ([], [])
+
+
 def test_waiting_clients_notice_a_reboot_and_a_successor_keeps_its_connections(scene):
-    service = Service(scene, "rebooted")
-    for connection in service.connections.values():
+    """Neither app has another task. One endpoint then accepts connections again, and the other refuses them."""
+    services = service, refusing = Service(scene, "rebooted"), Service(scene, "refusing")
+    refusing.task.sockets[0].close()
+    for connection in [*service.connections.values(), *refusing.connections.values()]:
         close_silently(connection.server)
     to_successor = [service.connect(*name) for name in service.connections]
-    service.end()
-    service.wait_for_resets()
+    for one in services:
+        one.end()
+    for one in services:
+        one.wait_for_resets()
     assert all(connection.works() for connection in to_successor)
 
 
@@ -174,10 +212,16 @@ def test_working_connections_stay(scene):
         service.launch()
         service.set_firewall(rules)
         services.append(service)
-    for service in services:
+    closed = Service(scene, "closed")
+    closed.launch()
+    for connection in closed.connections.values():
+        connection.close()
+    closed.set_firewall("tcp flags & syn == syn counter")
+    for service in (*services, closed):
         service.end()
     wait_for_a_round(scene)
     assert [(service.broken(), service.reports()) for service in services] == [([], [])] * len(services)
+    assert "packets 0 " in closed.task.sh("nft list ruleset"), "a task without open connections was probed"
 
 
 def test_transfers_and_final_responses_arrive_whole(scene):

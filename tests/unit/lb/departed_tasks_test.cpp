@@ -118,6 +118,17 @@ TEST_CASE("departed tasks: the view is searched again only when the app has a ne
   CHECK(searches());
 }
 
+TEST_CASE("departed tasks: a lasting refusal is new only once, so it causes keepalives only once") {
+  lb::DepartedTasks departed;
+  departed.record(ended(serving_task("db", 1)), kStart);
+  const lb::DepartedEndpoint endpoint = departed.begin_round({}, kStart).at(0);
+  for (int reboot = 0; reboot < 2; ++reboot) {
+    CHECK_FALSE(departed.record_refusal(endpoint, false));
+    CHECK(departed.record_refusal(endpoint, true));
+    CHECK_FALSE(departed.record_refusal(endpoint, true));
+  }
+}
+
 TEST_CASE("departed tasks: their number, their attempts and their lifetime are limited") {
   lb::DepartedTasks departed;
   for (unsigned port = 1; port <= 10'001; ++port)
