@@ -474,7 +474,10 @@ def test_static_vip_follows_a_port_to_another_container(site):
 
 @pytest.mark.parametrize("number", [1, 2])
 def test_clients_behind_the_published_port_of_a_removed_container_are_reset(site, number):
-    """The test holds the servers' sockets, so these send no FIN before Docker removes the interface, as with a slow reader."""
+    """The test holds the servers' sockets, so no FIN is sent, as with a slow reader.
+
+    Docker deletes the container's conntrack entries, so its host responds to the daemon's keepalives with resets.
+    """
     engine, other = site.engines[number - 1], site.engines[2 - number]
     vip, clients = f"11.9.5.{number}", {"node": other.node, "container": site.containers[f"web{other.node.number}"]}
     stopped = engine.launch("stopped", "bridge", 31002)

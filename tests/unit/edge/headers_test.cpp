@@ -157,6 +157,7 @@ void check_header_values(std::uint64_t seed) {
     backends.push_back(lines);
     accepted.push_back(value);
   }
+  REQUIRE(accepted.size() > 200);
   Haproxy haproxy;
   start_backends(haproxy, backends);
   const auto get = [&haproxy](std::size_t index) {
