@@ -171,6 +171,7 @@ void Apps::apply(const ClusterDelta& delta, const AppLookup& find) {
       names_.emplace(app.name, key);
     }
     app.tasks.insert_or_assign(key_of(*task), task);
+    app.source = task;  // provides the routes if the same delta also ends all tasks
     const ScheduledApp scheduled = find ? find(key.framework, key.id) : ScheduledApp{};
     app.suspended = scheduled.suspended;
     app.deleted = is_deleted(*task, scheduled);

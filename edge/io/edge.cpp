@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "base/delta_queue.hpp"
 #include "edge/core/rule_files.hpp"
 #include "edge/io/controller.hpp"
 
@@ -44,7 +45,7 @@ asio::awaitable<void> Edge::run() {
 
 void Edge::apply(const ClusterDelta& delta) {
   std::deque<ClusterDelta>& deltas = controller_->deltas_;
-  deltas.push_back(delta);
+  enqueue_delta(deltas, delta, kTasksPerSlice);
   if (delta.tasks.size() > kTasksPerSlice) {
     deltas.back().tasks = {};
     for (std::size_t i = 0; i < delta.tasks.size(); ++i) {

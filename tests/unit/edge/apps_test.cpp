@@ -1,7 +1,11 @@
 #include "edge/core/apps.hpp"
 
+#include <deque>
+#include <vector>
+
 #include <doctest/doctest.h>
 
+#include "base/delta_queue.hpp"
 #include "edge/core/additions.hpp"
 #include "edge/core/dns_names.hpp"
 #include "tests/unit/edge/cluster_samples.hpp"
@@ -54,6 +58,39 @@ TEST_CASE("edge apps: a task keeps its labels when a node reports it without lab
   cluster.erase(reported);
   apps.apply(cluster.take());
   CHECK(apps.ports().empty());
+}
+
+TEST_CASE("edge apps: queued deltas that are merged have the same result as separate ones") {
+  const Scope scope{.groups = {"external"}, .empty_app_timeout = Duration{60'000}};
+  Cluster cluster;
+  std::vector<ClusterDelta> deltas;
+  for (const TaskState state : {TaskState::staging, TaskState::running, TaskState::killing}) {
+    for (unsigned number = 1; number <= 3; ++number) {
+      Task task = task_of("/shop/web", number, kWeb);
+      task.state = state;
+      cluster.put(task);
+      deltas.push_back(cluster.take());
+    }
+  }
+  for (unsigned number = 1; number <= 3; ++number) {
+    cluster.erase(task_of("/shop/web", number, kWeb));
+    deltas.push_back(cluster.take());
+  }
+  for (std::size_t max_tasks = 1; max_tasks <= deltas.size(); ++max_tasks) {
+    CAPTURE(max_tasks);
+    std::deque<ClusterDelta> queue;
+    for (const ClusterDelta& delta : deltas) enqueue_delta(queue, delta, max_tasks);
+    CHECK(queue.size() == (deltas.size() + max_tasks - 1) / max_tasks);
+    Apps merged{scope};
+    Apps separate{scope};
+    auto next = deltas.begin();
+    for (const ClusterDelta& delta : queue) {
+      merged.apply(delta);
+      for (std::size_t i = 0; i < delta.tasks.size(); ++i) separate.apply(*next++);
+      CHECK(merged.ports() == separate.ports());
+    }
+    CHECK(merged.ports().contains(kPort));  // an app without tasks keeps its routes
+  }
 }
 
 TEST_CASE("edge apps: the best class of instances gets the requests") {
