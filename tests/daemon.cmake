@@ -35,6 +35,7 @@ muster_pytest("daemon: the startup log reports version, driver, addresses and re
 muster_pytest("daemon: status --wait, conf.d and repeated setup commands" e2e/daemon/rollout_gate_test.py TIMEOUT 400)
 muster_pytest("daemon: the saved state of a large cluster, and thread names" e2e/daemon/large_state_test.py TIMEOUT 240)
 muster_pytest("daemon: readiness waits for the kernel" e2e/daemon/readiness_test.py TIMEOUT 120)
+muster_pytest("daemon: a burst of events for a large VIP" e2e/daemon/burst_test.py TIMEOUT 120)
 muster_pytest("self-test: damaged kernel objects are repaired" e2e/daemon/damage_test.py SELECT "not interference" TIMEOUT 600)
 muster_pytest("self-test: interference is reported" e2e/daemon/damage_test.py SELECT interference TIMEOUT 600)
 set(all_damages "self-test: every generated damage is repaired or reported within 15 s")

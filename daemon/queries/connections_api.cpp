@@ -13,6 +13,7 @@
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/lb/drain.hpp"
+#include "daemon/lb/lb_module.hpp"
 #include "daemon/lb/listings.hpp"
 #include "daemon/queries/connection_sums.hpp"
 #include "daemon/queries/query_module.hpp"
@@ -266,12 +267,15 @@ void add_connections_route(Router& router, const QueryModule::Dependencies& modu
       [&ports = modules.runtime.docker_ports, accepts = modules.runtime.config.lb.forward_accept] {
         return host::published_ports(host::DockerPortsCell::Reader{ports}.get(), accepts);
       });
-  modules.gossip.queries().add(kConnectionsTopic, [reader](const std::string& argument,
-                                                           const ClusterQueries::Respond& respond) {
-    reader->read([argument, respond](const lb::OpenConnections& open) {
-      respond(encode_counts(open, argument));
-    });
-  });
+  modules.gossip.queries().add(
+      kConnectionsTopic,
+      [reader, &modules](const std::string& argument, const ClusterQueries::Respond& respond) {
+        // A drained task must not get a connection after the count.
+        if (lb::Balancer* const balancer = modules.lb.running_balancer()) balancer->flush_burst();
+        reader->read([argument, respond](const lb::OpenConnections& open) {
+          respond(encode_counts(open, argument));
+        });
+      });
   router.get("/v1/connections", {.needs_state = true},
              [&modules, recent = std::make_shared<RecentTasks>()](const Request& request) {
                return connections_reply(modules, recent, request);

@@ -35,7 +35,7 @@ class QueryModule final : public Module {
     GossipModule& gossip;
     const MesosModule& mesos;
     const Scheduler& scheduler;
-    const LbModule& lb;
+    LbModule& lb;
     const DnsModule& dns;
     ServingChecks serving = {};  // see set_serving_checks()
   };

@@ -56,6 +56,8 @@ std::string rejected_label(const MesosModule& mesos, const AppTasks& tasks) {
 std::string lag_reason(const QueryModule::Dependencies& modules) {
   const std::vector<std::string> reasons = modules.runtime.readiness_failures();
   if (!reasons.empty()) return "is not ready: " + reasons.front();
+  // Otherwise, a steady stream of changes to one large VIP would keep every client waiting.
+  if (lb::Balancer* const running = modules.lb.running_balancer()) running->flush_burst();
   const lb::Balancer* const balancer = modules.lb.balancer();
   if (balancer != nullptr && !balancer->is_settled())
     return "has not updated its load balancer yet";

@@ -139,6 +139,8 @@ class VipTable final : private BackendHealth::Declarations {
   std::vector<Vip> vips() const { return addresses_.vips(); }
   /// Returns the VIPs that the label stands for on this node, whether or not a task declares it.
   std::vector<Vip> vips_of(const VipLabel& label) const { return addresses_.vips_of(label); }
+  /// Counts the label's backends in any state, and its tasks without one. `label` has no policy.
+  std::size_t count_backends(const VipLabel& label) const;
   std::vector<Vip> vips_of_host(const std::string& host) const {
     return addresses_.vips_of_host(host);
   }

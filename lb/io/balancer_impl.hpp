@@ -15,6 +15,7 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "base/io/named_pool.hpp"
+#include "lb/core/burst_buffer.hpp"
 #include "lb/io/balancer.hpp"
 #include "lb/io/counter_reader.hpp"
 #include "lb/io/forward_rules.hpp"
@@ -42,6 +43,10 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   void describe_balancing(VipStatus& status, bool may_ask_kernel);
   Result<void> take_over();
   void apply(const ClusterDelta& delta);
+  void flush_burst();
+  void flush_burst_at(TimePoint deadline);
+  /// Applies the delta without buffering it. `arrived` is the time of its oldest change.
+  void program(const ClusterDelta& delta, TimePoint arrived);
   asio::awaitable<void> run();
   bool slice_passed(TimePoint since) const { return Clock::now() - since >= kSlice; }
   void open_namespaces(const DriverConfig& config);
@@ -79,6 +84,8 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   std::set<IpAddress> node_;  // this node's addresses
   std::set<Vip> reserved_;    // for the self-test
 
+  BurstBuffer burst_;  // newer than the entries of waiting_ for the same VIPs
+  asio::steady_timer burst_timer_;
   std::deque<ClusterDelta> waiting_;  // parts of deltas, in order
   std::size_t waiting_changes_ = 0;
   bool work_posted_ = false;

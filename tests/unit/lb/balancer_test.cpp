@@ -97,6 +97,72 @@ TEST_CASE("a small change is in the kernel when apply returns") {
   CHECK(fixture.metric("muster_lb_applied_changes_total") == 2);
 }
 
+/// A balancer whose only VIP is large.
+struct LargeVip {
+  LargeVip() {
+    std::vector<Change<Task>> tasks;
+    while (tasks.size() < 100) tasks.push_back(added(next_task()));
+    fixture.balancer.apply(delta_of(std::move(tasks)));
+  }
+  Task next_task() {
+    const std::string number = std::to_string(++backends);
+    return task("large" + number, {literal("10.2.0.1", 80)}, {"192.168.0.1:" + number});
+  }
+  void add_task() { fixture.balancer.apply(delta_of({added(next_task())})); }
+  /// Adds tasks until one of them is buffered.
+  void start_burst() {
+    while (fixture.balancer.is_settled() && backends < 500) add_task();
+    REQUIRE(applied_backends() < backends);
+  }
+  std::uint64_t applied_backends() const { return fixture.balancer.status().applied_backends; }
+
+  FakeKernel kernel;
+  Fixture fixture{kernel};
+  std::uint64_t backends = 0;
+};
+
+TEST_CASE_FIXTURE(LargeVip, "a single change of a large VIP is in the kernel when apply returns") {
+  add_task();
+  CHECK(applied_backends() == backends);
+  CHECK(fixture.balancer.is_settled());
+}
+
+TEST_CASE_FIXTURE(LargeVip, "a burst for a large VIP shares updates, and ends in the kernel") {
+  const std::size_t writes = kernel.writes;
+  for (int i = 0; i < 300; ++i) {
+    add_task();
+    CHECK(fixture.balancer.is_settled() == (applied_backends() == backends));
+  }
+  CHECK(kernel.writes - writes < 100);
+  fixture.context.run();  // without Balancer::run(), as during a shutdown
+  CHECK(applied_backends() == backends);
+  CHECK(fixture.balancer.is_settled());
+}
+
+TEST_CASE_FIXTURE(LargeVip, "a burst for a large VIP delays nothing else") {
+  start_burst();
+  CHECK(fixture.balancer.has_all_addresses());
+  SUBCASE("another VIP") {
+    fixture.balancer.apply(delta_of({added(web(1))}));
+    CHECK(kernel.state.vips.contains(tcp("10.1.0.1:80")));
+  }
+  SUBCASE("a new named VIP of one of its tasks") {
+    Task both = next_task();
+    both.ports[0].vips.push_back(named("new", 80));
+    fixture.balancer.apply(delta_of({added(both)}));
+    ClusterDelta address = delta_of({});
+    address.vips = {added(allocation("new", "11.0.0.1"))};
+    fixture.balancer.apply(address);
+    CHECK(fixture.balancer.has_all_addresses());
+    CHECK(kernel.state.vips.at(tcp("11.0.0.1:80")).selector);
+  }
+  SUBCASE("a query for the kernel's state") {
+    fixture.balancer.flush_burst();
+    CHECK(fixture.balancer.is_settled());
+    CHECK(applied_backends() == backends);
+  }
+}
+
 TEST_CASE("routes come after the first elements") {
   FakeKernel kernel;
   BalancerOptions options;
