@@ -2,7 +2,7 @@
 
 Two daemons follow clusters of 1,000 and 10,000 VIPs, with ten tasks per VIP, and perform each operation in turn. An operation's
 excess growth is the ratio of their CPU times, divided by the ratio of their output sizes. All results are printed.
-No app fails on these nodes. The status assesses each failing app, and outage.py measures that case.
+No app fails on these nodes. The status assesses each failing app, and outage.py measures that case. bursts.py measures bursts of task events.
 
 `--only 'growth:trace|records'` measures the operations that match a regular expression, and `--only growth.routes:records` does so
 within one group. Such a run does not replace the group's saved result.
@@ -15,9 +15,8 @@ import statistics
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from edge.haproxy import Proxy
-from growth import operations, outage, small_operations
-from growth.node import CHANGES_PER_SECOND, Node, running_node
+from growth import bursts, operations, outage, small_operations
+from growth.node import CHANGES_PER_SECOND, EDGE, Node, running_haproxy, running_node
 from growth.operations import EXEMPT, Cost
 from testkit import wait_until
 
@@ -31,23 +30,13 @@ insecure = true
 subnet = "9.0.0.0/8"
 [policy]
 mode = "enforce"
-[edge]
-groups = ["external"]
-directory = "DIRECTORY/edge"
-sockets = "DIRECTORY"
-certificates = "DIRECTORY/certificates"
-additions = "DIRECTORY/edge.d"
-"""
+""" + EDGE
 
 
 @contextlib.contextmanager
 def node_with_all_features(bench: Any, vips: int) -> Iterator[Node]:
     """Also runs HAProxy, without which every app with an ingress route would fail."""
-    with running_node(bench, vips, sections=ALL_FEATURES) as node, contextlib.ExitStack() as stack:
-        edge = node.daemon.directory / "edge"
-        wait_until((edge / "haproxy.cfg").exists, "the daemon has written HAProxy's configuration")
-        with node.namespace.entered():
-            stack.callback(Proxy(node.daemon.directory, ["-f", str(edge / "haproxy.cfg"), "-f", str(edge / "backends")]).close)
+    with running_node(bench, vips, sections=ALL_FEATURES) as node, running_haproxy(node):
         yield node
 
 
@@ -86,7 +75,7 @@ def changes(bench: Any, node: Node) -> dict[str, Cost]:
 
 
 GROUPS = {"growth.routes": routes, "growth.commands": commands, "growth.changes": changes}
-ROWS = [*GROUPS, *(exemption.row for exemption in EXEMPT.values()), *small_operations.COMPARISONS, *outage.OUTAGES]
+ROWS = [*GROUPS, *(exemption.row for exemption in EXEMPT.values()), *small_operations.COMPARISONS, *outage.OUTAGES, *bursts.ROWS]
 
 
 def excess_growth(small: Cost, large: Cost) -> float:
@@ -135,4 +124,5 @@ def run(bench: Any) -> list[Any]:
             nodes = [stack.enter_context(node_with_all_features(bench, size)) for size in (vips, 10 * vips)]
             rows += [row for name in groups for row in measure_group(bench, name, nodes)]
     rows += [outage.measure(bench, Row, name) for name in outage.OUTAGES if bench.only in name]
+    rows += bursts.measure(bench, Row)
     return rows + [small_operations.compare(bench, Row, name) for name in small_operations.COMPARISONS if bench.only in name]

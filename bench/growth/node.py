@@ -9,7 +9,8 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from one_daemon import HTTP, Daemon, Namespace
+from edge.haproxy import Proxy
+from one_daemon import HTTP, READY, Daemon, Namespace
 from testkit import mesos, netns, wait_until
 from testkit.mesos_stream import StreamingMaster, task, value
 from testkit.namespaces import ip
@@ -20,16 +21,31 @@ USED_VIPS = 50  # the first apps, whose backends accept connections
 CHANGES_PER_SECOND = 20
 IDLE_CHECK_SECONDS = 0.002
 START_SECONDS = 600
+NO_LB = "[lb]\nenabled = false\n"
+EDGE = """[edge]
+groups = ["external"]
+directory = "DIRECTORY/edge"
+sockets = "DIRECTORY"
+certificates = "DIRECTORY/certificates"
+additions = "DIRECTORY/edge.d"
+"""
 
 Json = dict[str, Any]
 
 
-def app_task(number: int, vips: int, protocol: str = "tcp") -> Json:
-    """Returns task `number` of app `number % vips`. Every tenth app has an ingress route."""
+def routed_task(number: int, vips: int, protocol: str = "tcp") -> Json:
+    """Returns task `number` of app `number % vips`, which has an ingress route."""
     result = task(number, vips)
     result["discovery"]["ports"]["ports"][0]["protocol"] = protocol
-    if number % vips % 10 == 0:
-        result["labels"] = {"labels": mesos.labels({"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": f"{result['name']}.example.org"})}
+    result["labels"] = {"labels": mesos.labels({"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": f"{result['name']}.example.org"})}
+    return result
+
+
+def app_task(number: int, vips: int, protocol: str = "tcp") -> Json:
+    """Like routed_task(), but only every tenth app has an ingress route."""
+    result = routed_task(number, vips, protocol)
+    if number % vips % 10 != 0:
+        del result["labels"]
     return result
 
 
@@ -49,6 +65,7 @@ class Node:
         self.daemon, self.master, self.namespace, self.vips = daemon, master, namespace, vips
         self.tasks = vips * backends
         self.next_task = self.tasks
+        self.haproxy: Proxy | None = None  # see running_haproxy()
 
     def lb_status(self) -> Json:
         return dict(json.loads(fetch(HTTP + "/v1/status") or "{}").get("lb", {}))
@@ -102,9 +119,10 @@ class Node:
 
 
 @contextlib.contextmanager
-def running_node(bench: Any, vips: int, backends: int = BACKENDS, protocol: str = "tcp", sections: str = "") -> Iterator[Node]:
-    """`sections` are added to the configuration, with DIRECTORY replaced by a temporary directory."""
-    tasks = [app_task(number, vips, protocol) for number in range(vips * backends)]
+def running_node(bench: Any, vips: int, backends: int = BACKENDS, protocol: str = "tcp", sections: str = "", dns: str = "",
+                 make_task: Callable[[int, int, str], Json] = app_task) -> Iterator[Node]:
+    """`sections` are added to the configuration, with DIRECTORY replaced by a temporary directory. `dns` has more keys for [dns]."""
+    tasks = [make_task(number, vips, protocol) for number in range(vips * backends)]
     ports = {one["discovery"]["ports"]["ports"][0]["number"] for number, one in enumerate(tasks) if number % vips < USED_VIPS}
     with contextlib.ExitStack() as stack:
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="muster-growth."))
@@ -119,8 +137,22 @@ def running_node(bench: Any, vips: int, backends: int = BACKENDS, protocol: str 
             master = stack.enter_context(contextlib.closing(StreamingMaster(("127.0.0.1", 5050), tasks)))
             del tasks
             config = f'[control]\nsocket = ""\n{sections}'.replace("DIRECTORY", directory)
-            daemon = Daemon(bench.build_dir / "muster", directory, config)
+            daemon = Daemon(bench.build_dir / "muster", directory, config, dns=dns)
             stack.callback(daemon.end)
             node = Node(daemon, master, netns.Namespace(f"/proc/self/fd/{handle.fileno()}"), vips, backends)
-            node.wait_for_backends(node.tasks)
+            if NO_LB in sections:
+                daemon.until(READY, START_SECONDS)
+            else:
+                node.wait_for_backends(node.tasks)
         yield node
+
+
+@contextlib.contextmanager
+def running_haproxy(node: Node) -> Iterator[None]:
+    """The node's configuration must contain EDGE."""
+    edge = node.daemon.directory / "edge"
+    wait_until((edge / "haproxy.cfg").exists, "the daemon has written HAProxy's configuration")
+    with node.namespace.entered():
+        node.haproxy = Proxy(node.daemon.directory, ["-f", str(edge / "haproxy.cfg"), "-f", str(edge / "backends")])
+    with contextlib.closing(node.haproxy):
+        yield
