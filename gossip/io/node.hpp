@@ -139,7 +139,8 @@ class Node {
   /// Takes over all shards whose ids start with one of the prefixes ("" is all).
   void begin_publishing(std::vector<std::string> shard_prefixes);
   void stop_publishing();
-  /// See Gossip::discard(). It precedes later calls to set_metadata() and snapshot().
+  /// See Gossip::discard(). It precedes later calls to set_metadata() and snapshot(), and cancels
+  /// an earlier begin_publishing() that is still queued.
   void discard(std::vector<std::string> shard_prefixes, const NodeId& keep);
   /// Begins to write one shard, whole id, beside what this or another node publishes; at most
   /// kMaxOwnShards.

@@ -21,6 +21,11 @@ bool WorkQueue::try_reserve(std::size_t writes) {
   return false;
 }
 
+void WorkQueue::cancel_begin_publishing() {
+  std::erase_if(queue_,
+                [](const Work& work) { return std::holds_alternative<BeginPublishing>(work); });
+}
+
 void WorkQueue::run_slice(Gossip& core) {
   const TimePoint end = Clock::now() + kWorkSlice;
   Effects fx;

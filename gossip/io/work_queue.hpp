@@ -59,6 +59,8 @@ class WorkQueue {
   std::uint64_t rejected_writes() const noexcept { return rejected_writes_; }
 
   void push(Work work) { queue_.push_back(std::move(work)); }
+  /// Removes every queued BeginPublishing. The writes that depend on it are then dropped.
+  void cancel_begin_publishing();
   bool empty() const noexcept { return queue_.empty(); }
   /// The queue must not be empty.
   void run_slice(Gossip& core);

@@ -193,6 +193,58 @@ TEST_CASE("the loss of a shard is reported before the records of its new owner")
   CHECK((has_lost(first) ? first : second).records_at_shard_loss == 0U);
 }
 
+TEST_CASE("discard() cancels a queued takeover, but no other queued work") {
+  constexpr std::size_t kOwnRecords = 3'000;
+  const std::vector value{std::byte{1}};
+  Running running;
+  running.start(1, {}, {key(7)});
+  Node& node = *running.node;
+  node.own("own");
+  std::optional<std::map<std::string, std::size_t>> records_by_shard;
+  const auto take_snapshot = [&] {
+    records_by_shard.reset();
+    node.snapshot([&](const std::vector<RecordWrite>& records) {
+      records_by_shard.emplace();
+      for (const RecordWrite& record : records) ++(*records_by_shard)[record.shard];
+    });
+  };
+  const auto has_snapshot = [&] { return records_by_shard.has_value(); };
+  // On a busy machine, the queue may drain before this thread looks, so it tries again.
+  bool tags_overtook_writes = false;
+  for (int round = 0; round < 100 && !tags_overtook_writes; ++round) {
+    const std::map<std::string, std::string> tags{{"round", std::to_string(round)}};
+    std::vector<RecordWrite> writes;
+    for (std::size_t i = 0; i < kOwnRecords; ++i) {
+      writes.push_back({"own", std::to_string(i), std::vector{static_cast<std::byte>(round)}});
+    }
+    node.publish(std::move(writes));
+    node.begin_publishing({"tasks"});
+    node.publish({{"tasks/stale", "task", value}});
+    node.stop_publishing();
+    node.discard({"tasks"}, NodeId{});
+    take_snapshot();
+    node.set_metadata(tags);
+    REQUIRE(eventually({}, [&] { return node.members()->front().metadata == tags; }));
+    running.control.restart();
+    running.control.poll();
+    tags_overtook_writes = !has_snapshot();
+    REQUIRE(eventually({&running}, has_snapshot));
+    CHECK(*records_by_shard == std::map<std::string, std::size_t>{{"own", kOwnRecords}});
+  }
+  CHECK(tags_overtook_writes);
+
+  node.publish(std::vector<RecordWrite>(kOwnRecords, {"own", "0", value}));
+  node.begin_publishing({"tasks"});
+  node.publish({{"tasks/stale", "task", value}});
+  node.discard({"tasks"}, NodeId{});
+  node.begin_publishing({"tasks"});
+  node.publish({{"tasks/current", "task", value}});
+  take_snapshot();
+  REQUIRE(eventually({&running}, has_snapshot));
+  CHECK(*records_by_shard ==
+        std::map<std::string, std::size_t>{{"own", kOwnRecords}, {"tasks/current", 1}});
+}
+
 TEST_CASE("five nodes find each other, see one leave and one stop, and share records") {
   std::vector<std::unique_ptr<Running>> nodes;
   std::vector<Running*> all;
