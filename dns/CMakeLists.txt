@@ -2,12 +2,12 @@ find_package(OpenSSL REQUIRED)
 find_package(prometheus-cpp REQUIRED)
 
 muster_library(dns::core
-  HEADERS core/access.hpp core/answer.hpp core/catalog.hpp core/cluster_name.hpp core/cookie.hpp core/exchange_table.hpp core/forwarder.hpp core/loop_probe.hpp core/ordered_attempt.hpp core/upstream_problem.hpp core/mesos_dns_api.hpp
+  HEADERS core/access.hpp core/address_rotation.hpp core/answer.hpp core/catalog.hpp core/cluster_name.hpp core/cookie.hpp core/exchange_policy.hpp core/exchange_table.hpp core/forwarder.hpp core/loop_probe.hpp core/ordered_attempt.hpp core/upstream_problem.hpp core/mesos_dns_api.hpp
     core/mesos_records.hpp core/message_writer.hpp core/name.hpp core/name_hash.hpp core/name_index.hpp core/names_file.hpp core/octets.hpp core/padding.hpp core/query.hpp core/query_log.hpp core/rate_limit.hpp core/record.hpp core/relayed_reply.hpp
     core/node_editor.hpp core/reply.hpp core/reply_cache.hpp core/resolv_conf.hpp core/responder.hpp core/task_hash.hpp
     core/text.hpp core/transfer.hpp core/types.hpp core/upstream.hpp core/upstream_health.hpp core/upstream_pool.hpp core/upstream_query.hpp core/upstream_stream.hpp core/wire_name.hpp
     core/zone_changes.hpp core/zone_draft.hpp core/zone_node.hpp core/zone_shard.hpp core/zone_snapshot.hpp
-  SOURCES core/access.cpp core/answer.cpp core/catalog.cpp core/cluster_name.cpp core/cookie.cpp core/exchange_table.cpp core/forwarder.cpp core/listing.cpp core/loop_probe.cpp core/ordered_attempt.cpp
+  SOURCES core/access.cpp core/address_rotation.cpp core/answer.cpp core/catalog.cpp core/cluster_name.cpp core/cookie.cpp core/exchange_policy.cpp core/exchange_table.cpp core/forwarder.cpp core/listing.cpp core/loop_probe.cpp core/ordered_attempt.cpp
     core/mesos_dns_api.cpp core/mesos_records.cpp core/name.cpp core/name_index.cpp core/names_file.cpp core/padding.cpp core/query.cpp core/query_log.cpp core/rate_limit.cpp core/record.cpp core/relayed_reply.cpp
     core/node_editor.cpp core/reply.cpp core/reply_cache.cpp core/resolv_conf.cpp core/responder.cpp core/task_hash.cpp
     core/text.cpp core/transfer.cpp core/upstream.cpp core/upstream_health.cpp core/upstream_pool.cpp core/upstream_query.cpp core/upstream_stream.cpp core/wire_name.cpp

@@ -45,6 +45,7 @@ struct Exchange {
   std::bitset<kMaxAttempts> refused_opt;  // rejected the copy with OPT
   std::bitset<kMaxAttempts> added_opt;    // received a copy with OPT after a truncated response
   std::bitset<kMaxAttempts> refused;      // responded with REFUSED
+  std::bitset<kMaxAttempts> asked_over_tcp;
   bool ordered = false;
   OrderedAttempt current;  // if `ordered`: the wait for order[attempts - 1]
   unsigned retransmissions = 0;
@@ -61,7 +62,8 @@ struct Exchange {
   TimePoint opt_retry_until;                 // the timeout of the copy in `added_opt`
   bool asked_anew = false;                   // repeated after a lost connection
   bool given_up = false;                     // ended by muster, so the failure is not cached
-  std::vector<std::byte> truncated;          // the UDP response that caused the TCP retry
+  bool truncated_has_answer = false;         // `truncated` can be relayed if TCP fails
+  std::vector<std::byte> truncated;          // the best truncated UDP response
   std::vector<std::byte> refusal;            // the first error, used if all upstreams fail
   std::vector<Waiter> waiters;
 };

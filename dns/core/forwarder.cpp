@@ -7,6 +7,7 @@
 
 #include "base/assert.hpp"
 #include "dns/core/answer.hpp"
+#include "dns/core/exchange_policy.hpp"
 #include "dns/core/octets.hpp"
 #include "dns/core/padding.hpp"
 #include "dns/core/relayed_reply.hpp"
@@ -58,16 +59,6 @@ bool is_lame(const ReplyShape& shape) {
          (shape.flags & (flag::kAuthoritative | flag::kRecursionAvailable)) == 0;
 }
 
-// A fallback may not know the names of the first upstream, which can recover at any time. A refusal
-// is a setting rather than an outage, so it lasts longer.
-std::chrono::seconds max_cache_time(const Exchange& exchange, const ReplyShape& shape) {
-  constexpr std::chrono::seconds kAfterRefusal{60};
-  if (exchange.skipped == 0) return ReplyCache::kMaxTtl;
-  const bool positive = shape.rcode == rcode::kNoError && shape.answers > 0 && !shape.negative_ttl;
-  if (!positive) return std::chrono::seconds{0};
-  return exchange.refused.count() >= exchange.skipped ? kAfterRefusal : ReplyCache::kFailureTtl;
-}
-
 // The extra time for a query that is repeated with OPT, in addition to twice the elapsed time.
 constexpr Duration kOptRetryMargin{200};
 
@@ -80,6 +71,17 @@ Forwarder::Forwarder(ForwarderOptions options)
   for (const auto& [zone, upstreams] : options_.zone_upstreams) {
     pool_.add_zone(zone, upstreams, options_.ordered_zones);
   }
+}
+
+void Forwarder::inherit_cache(TimePoint now, Forwarder& before) {
+  const auto has_same_upstreams = [&](std::string_view key) {
+    return pool_.selects_same_upstreams(before.pool_, CacheKey::name_of(key),
+                                        CacheKey::type_of(key));
+  };
+  const auto is_in_flight = [&](std::string_view key) {
+    return before.exchanges_.find_by_key(key) != nullptr;
+  };
+  cache_.inherit(now, before.cache_, has_same_upstreams, is_in_flight);
 }
 
 Bytes Forwarder::room() {
@@ -193,13 +195,6 @@ void Forwarder::start(TimePoint now, std::span<const std::byte> message, const Q
 
 // A `place` is an index into Exchange::order, and a `bare` query has no OPT record.
 
-unsigned Forwarder::max_attempts(const Exchange& exchange) const noexcept {
-  // Two rounds, or four attempts for a single upstream, so that one lost packet causes no error.
-  const auto upstreams = static_cast<unsigned>(exchange.order.size());
-  if (exchange.ordered) return std::min(kMaxAttempts, upstreams);
-  return std::min(kMaxAttempts, upstreams == 1 ? 4 : 2 * upstreams);
-}
-
 // Sends the query to the next upstream. Returns false if no attempt is left.
 bool Forwarder::attempt(TimePoint now, Exchange& exchange, Actions& actions) {
   const auto upstreams = static_cast<unsigned>(exchange.order.size());
@@ -297,22 +292,6 @@ bool Forwarder::goes_without_opt(TimePoint now, const Exchange& exchange,
   const bool last = exchange.attempts + upstreams >= max_attempts(exchange);
   if (wants_dnssec(exchange.query)) return last && edns == UpstreamHealth::Edns::doubtful;
   return last || edns != UpstreamHealth::Edns::good;
-}
-
-// Returns true if the OPT record may have caused the failure, which warrants a retry without it.
-bool Forwarder::may_be_for_opt(const Exchange& exchange, const ReplyShape& shape) noexcept {
-  if (!has_opt(exchange.query) || exchange.over_tcp) return false;
-  switch (shape.rcode) {
-    case rcode::kFormErr:
-    case rcode::kNotImp:
-    case rcode::kBadVers:
-      return true;
-    case rcode::kServFail:
-      // OPT in the reply suggests EDNS support, but some servers merely echo it.
-      return shape.opt_size == 0 || (exchange.order.size() == 1 && !wants_dnssec(exchange.query));
-    default:
-      return false;
-  }
 }
 
 // Continues after the upstream at `place` has failed.
@@ -418,8 +397,9 @@ bool Forwarder::on_reply(TimePoint now, ExchangeId id, std::size_t upstream, Tra
   if (normalized) reply = *normalized;
 
   if (shape->truncated && transport == Transport::udp) {
-    on_truncated(now, exchange, place, reply, actions);
-  } else if (failed && transport == Transport::tcp) {
+    keep_truncated(exchange, reply, *shape);
+    on_truncated(now, exchange, place, actions);
+  } else if (transport == Transport::tcp && (failed || omits_answer(*shape))) {
     on_tcp_failure(now, exchange, place, actions);
   } else if (failed) {
     on_error_response(now, exchange, place, reply, *shape, actions);
@@ -434,20 +414,29 @@ bool Forwarder::on_reply(TimePoint now, ExchangeId id, std::size_t upstream, Tra
 // Retries over TCP. Some upstreams have no TCP, so a query without OPT is also repeated with OPT,
 // which raises the UDP size limit.
 void Forwarder::on_truncated(TimePoint now, Exchange& exchange, std::size_t place,
-                             std::span<const std::byte> reply, Actions& actions) {
+                             Actions& actions) {
   if (exchange.over_tcp) return;
-  const std::size_t upstream = exchange.order[place];
-  exchange.over_tcp = true;
-  ++exchange.outstanding;
-  ++stats_.tcp_retries;
-  exchange.truncated.assign(reply.begin(), reply.end());
-  actions.sends.push_back({exchange.id, upstream, Transport::tcp, exchange.query});
-  if (exchange.bare[place]) remove_opt(actions.sends.back().query);
+  const bool tcp_has_failed = !exchange.ordered && exchange.asked_over_tcp[place];
+  if (!tcp_has_failed) send_over_tcp(now, exchange, place, actions);
   if (!has_opt(exchange.query) && !exchange.added_opt[place]) {
     exchange.added_opt[place] = true;
     exchange.opt_retry_until = now + 2 * (now - exchange.started) + kOptRetryMargin;
     send_copy(now, exchange, place, false, actions);
     add_opt(actions.sends.back().query);
+  }
+  if (tcp_has_failed) next_or_fail(now, exchange, place, actions);
+}
+
+void Forwarder::send_over_tcp(TimePoint now, Exchange& exchange, std::size_t place,
+                              Actions& actions) {
+  const std::size_t upstream = exchange.order[place];
+  exchange.over_tcp = true;
+  exchange.asked_over_tcp[place] = true;
+  ++exchange.outstanding;
+  ++stats_.tcp_retries;
+  actions.sends.push_back({exchange.id, upstream, Transport::tcp, exchange.query});
+  if (exchange.bare[place] || pool_.health(upstream).edns(now) == UpstreamHealth::Edns::none) {
+    remove_opt(actions.sends.back().query);
   }
   exchanges_.set_wake(exchange, exchange.deadline);
 }
@@ -458,9 +447,16 @@ void Forwarder::on_tcp_failure(TimePoint now, Exchange& exchange, std::size_t pl
     exchange.tcp_failed_at = place;
     return exchanges_.set_wake(exchange, exchange.opt_retry_until);
   }
-  if (!exchange.ordered) return finish_cut(now, exchange, actions);
   exchange.tcp_failed_at.reset();
   exchange.over_tcp = false;
+  if (!exchange.ordered) {
+    if (const auto next = next_tcp_place(now, exchange, pool_)) {
+      return send_over_tcp(now, exchange, *next, actions);
+    }
+    if (exchange.truncated_has_answer) return finish_cut(now, exchange, actions);
+    // Another upstream may still send the whole answer over UDP or TLS.
+    exchanges_.set_wake(exchange, exchange.deadline);
+  }
   next_or_fail(now, exchange, place, actions);
 }
 
@@ -493,12 +489,6 @@ void Forwarder::on_error_response(TimePoint now, Exchange& exchange, std::size_t
       pool_.uses_tls(upstream) ? health.fails_many_names() : health.fails_repeatedly();
   if (failing && health.should_check(now)) actions.suspects.push_back(upstream);
   next_or_fail(now, exchange, place, actions);
-}
-
-std::size_t Forwarder::place_of(const Exchange& exchange, std::size_t upstream) {
-  const auto place = std::find(exchange.order.begin(), exchange.order.end(), upstream);
-  MUSTER_ASSERT(place != exchange.order.end());  // the query was sent there
-  return static_cast<std::size_t>(place - exchange.order.begin());
 }
 
 void Forwarder::note_reply(TimePoint now, Exchange& exchange, std::size_t place,
@@ -564,8 +554,9 @@ void Forwarder::on_connection_lost(TimePoint now, std::size_t upstream, bool was
   }
 }
 
-// The TCP retry failed, so reply with the truncated UDP response.
+// The TCP retry failed, so reply with the truncated UDP response, if it answers the query.
 void Forwarder::finish_cut(TimePoint now, Exchange& exchange, Actions& actions) {
+  if (!exchange.truncated_has_answer) return fail(now, exchange, ede::kNetworkError, actions);
   const Bytes truncated = std::move(exchange.truncated);
   finish(now, exchange, truncated, actions);
 }

@@ -109,6 +109,9 @@ class Forwarder {
 
   /// Counters go on where those of `before` are.
   void count_on_from(const Forwarder& before) noexcept { stats_ = before.stats_; }
+  /// Takes over the cache entries whose upstreams are unchanged, as stale entries. `before` can
+  /// still finish its exchanges.
+  void inherit_cache(TimePoint now, Forwarder& before);
 
   /// All upstreams of all zones, each once.
   const std::vector<Upstream>& upstreams() const noexcept { return pool_.upstreams(); }
@@ -172,10 +175,9 @@ class Forwarder {
   void send_to(TimePoint now, Exchange& exchange, std::size_t place, Actions& actions);
   void send_copy(TimePoint now, Exchange& exchange, std::size_t place, bool bare, Actions& actions);
   bool goes_without_opt(TimePoint now, const Exchange& exchange, std::size_t place) const noexcept;
-  static bool may_be_for_opt(const Exchange& exchange, const ReplyShape& shape) noexcept;
   void continue_in_order(TimePoint now, Exchange& exchange, Actions& actions);
-  void on_truncated(TimePoint now, Exchange& exchange, std::size_t place,
-                    std::span<const std::byte> reply, Actions& actions);
+  void on_truncated(TimePoint now, Exchange& exchange, std::size_t place, Actions& actions);
+  void send_over_tcp(TimePoint now, Exchange& exchange, std::size_t place, Actions& actions);
   void on_error_response(TimePoint now, Exchange& exchange, std::size_t place,
                          std::span<const std::byte> reply, const ReplyShape& shape,
                          Actions& actions);
@@ -193,11 +195,9 @@ class Forwarder {
   Deliver reply_to(const Waiter& waiter, std::span<const std::byte> question,
                    std::span<const std::byte> reply, const ReplyShape& shape);
   void fail(TimePoint now, Exchange& exchange, std::uint16_t extended_error, Actions& actions);
-  static std::size_t place_of(const Exchange& exchange, std::size_t upstream);
   void note_reply(TimePoint now, Exchange& exchange, std::size_t place, const ReplyShape& shape);
   void note_silent(TimePoint now, const Exchange& exchange, Actions& actions);
   void note_failure(TimePoint now, std::size_t upstream, Actions& actions);
-  unsigned max_attempts(const Exchange& exchange) const noexcept;
 
   ForwarderOptions options_;
   UpstreamPool pool_;

@@ -32,6 +32,10 @@ bool take_record(std::span<const std::byte> message, std::size_t& at, Section se
     shape.rcode = static_cast<std::uint16_t>((shape.flags & flag::kRcodeMask) | upper << 4);
     return true;
   }
+  if (section == Section::answer &&
+      (shape.qtype == type::kAny || shape.qtype == at16(message, fixed))) {
+    shape.has_queried_type = true;
+  }
   const std::uint32_t given = at32(message, fixed + 4);
   // RFC 2181 §8: a TTL with its top bit set counts as zero.
   const std::uint32_t ttl = (given & 0x80000000U) != 0 ? 0U : given;
@@ -74,6 +78,7 @@ Result<ReplyShape, DecodeError> walk_reply(std::span<const std::byte> message) {
   for (unsigned questions = at16(message, 4); questions > 0; --questions) {
     at = skip_name(message, at);
     if (at == 0 || message.size() - at < 4) return DecodeError::truncated;
+    shape.qtype = at16(message, at);
     at += 4;
   }
   shape.question_end = at;

@@ -25,6 +25,8 @@ struct ReplyShape {
   std::size_t opt_size = 0;       // of the whole record
   std::uint16_t behind_opt = 0;   // records that follow it
   std::uint16_t answers = 0;
+  std::uint16_t qtype = 0;
+  bool has_queried_type = false;       // an answer has the type `qtype`, or any type for ANY
   std::uint32_t min_ttl = UINT32_MAX;  // over all records but OPT; a negative one is 0
   /// The smaller of TTL and MINIMUM of the authority section's SOA record: what was asked for is
   /// not there.

@@ -19,6 +19,7 @@ inline constexpr std::uint16_t kTxt = 16;
 inline constexpr std::uint16_t kAaaa = 28;
 inline constexpr std::uint16_t kSrv = 33;
 inline constexpr std::uint16_t kOpt = 41;
+inline constexpr std::uint16_t kDs = 43;
 inline constexpr std::uint16_t kTkey = 249;
 inline constexpr std::uint16_t kTsig = 250;
 inline constexpr std::uint16_t kIxfr = 251;

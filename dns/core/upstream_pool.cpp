@@ -3,6 +3,18 @@
 #include <algorithm>
 
 namespace muster::dns {
+namespace {
+
+bool is_root_name(std::string_view wire_name) noexcept {
+  return wire_name.size() <= 1;
+}
+
+std::string_view parent_name(std::string_view wire_name) noexcept {
+  wire_name.remove_prefix(std::size_t{1} + static_cast<unsigned char>(wire_name.front()));
+  return wire_name;
+}
+
+}  // namespace
 
 UpstreamPool::UpstreamPool(const std::vector<Upstream>& defaults, bool ordered)
     : default_group_{make_group(defaults, ordered)} {}
@@ -25,12 +37,31 @@ UpstreamPool::Group UpstreamPool::make_group(const std::vector<Upstream>& wanted
   return group;
 }
 
-const UpstreamPool::Group& UpstreamPool::group_for(const Query& query) const noexcept {
-  for (std::size_t i = 0; i < query.label_count && !zone_groups_.empty(); ++i) {
-    const auto found = zone_groups_.find(query.wire().substr(query.label_at[i]));
+const UpstreamPool::Group& UpstreamPool::group_for(std::string_view name,
+                                                   std::uint16_t qtype) const noexcept {
+  if (zone_groups_.empty()) return default_group_;
+  if (qtype == type::kDs && !is_root_name(name)) {
+    // A DS record belongs to the parent zone (RFC 4035 §4.2).
+    const Group& parent = closest_group(parent_name(name));
+    if (!parent.members.empty()) return parent;
+  }
+  return closest_group(name);
+}
+
+const UpstreamPool::Group& UpstreamPool::closest_group(std::string_view name) const noexcept {
+  for (; !is_root_name(name); name = parent_name(name)) {
+    const auto found = zone_groups_.find(name);
     if (found != zone_groups_.end()) return found->second;
   }
   return default_group_;
+}
+
+bool UpstreamPool::selects_same_upstreams(const UpstreamPool& other, std::string_view name,
+                                          std::uint16_t qtype) const {
+  return std::ranges::equal(group_for(name, qtype).members, other.group_for(name, qtype).members,
+                            [&](std::size_t index, std::size_t other_index) {
+                              return upstreams_[index] == other.upstreams_[other_index];
+                            });
 }
 
 std::string_view UpstreamPool::zone_of(std::size_t upstream) const noexcept {

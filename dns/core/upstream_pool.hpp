@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <string>
@@ -36,7 +37,12 @@ class UpstreamPool {
   const UpstreamHealth& health(std::size_t upstream) const noexcept { return health_[upstream]; }
 
   /// Returns the group of the longest matching zone, or the default group.
-  const Group& group_for(const Query& query) const noexcept;
+  const Group& group_for(const Query& query) const noexcept {
+    return group_for(query.wire(), query.qtype);
+  }
+  /// Returns true if both pools have the same list of upstreams for the wire name and type.
+  bool selects_same_upstreams(const UpstreamPool& other, std::string_view name,
+                              std::uint16_t qtype) const;
   /// Returns the wire name of a zone that is forwarded to the upstream, preferably the root.
   std::string_view zone_of(std::size_t upstream) const noexcept;
   /// Fills `order` with the group's members, the best first. Ties keep the configured order.
@@ -45,6 +51,8 @@ class UpstreamPool {
 
  private:
   Group make_group(const std::vector<Upstream>& wanted, bool ordered);
+  const Group& group_for(std::string_view name, std::uint16_t qtype) const noexcept;
+  const Group& closest_group(std::string_view name) const noexcept;
 
   std::vector<Upstream> upstreams_;
   std::vector<UpstreamHealth> health_;

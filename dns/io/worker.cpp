@@ -106,6 +106,7 @@ void Worker::set(Policy policy) {
     query_log_ = QueryLog{policy.query_log, query_sink_};
     auto next = make_relay(std::move(policy.forwarder), std::move(policy.tls));
     next->count_on_from(*relay_);
+    next->inherit_cache(*relay_);
     retired_.push_back(std::exchange(relay_, std::move(next)));
     end_retired();
   });

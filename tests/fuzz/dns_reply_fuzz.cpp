@@ -5,6 +5,8 @@
 #include <vector>
 
 #include "dns/core/forwarder.hpp"
+#include "dns/core/octets.hpp"
+#include "dns/core/relayed_reply.hpp"
 #include "dns/core/reply.hpp"
 #include "dns/core/text.hpp"
 
@@ -34,6 +36,46 @@ void answer_with(std::span<const std::byte> reply, std::span<const std::byte> qu
   if (!walk_reply(actions.replies[0].reply)) std::abort();
 }
 
+// Returns the data of the first `count` records, sorted.
+std::vector<std::vector<std::byte>> sorted_data(std::span<const std::byte> response,
+                                                const ReplyShape& shape, std::size_t count) {
+  std::vector<std::vector<std::byte>> records;
+  for (const std::size_t ttl_at : std::span{shape.ttl_offsets}.first(count)) {
+    const auto data = response.subspan(ttl_at + 6, at16(response, ttl_at + 4));
+    records.emplace_back(data.begin(), data.end());
+  }
+  std::ranges::sort(records);
+  return records;
+}
+
+// A response from the cache, whole or truncated, may differ from the stored one only in the order
+// of its data. The buffers are exact, so that a sanitizer reports any write beyond them.
+void check_cached(std::span<const std::byte> upstream_reply, std::span<const std::byte> question,
+                  const Query& query) {
+  const auto upstream_shape = walk_reply(upstream_reply);
+  if (!upstream_shape) return;
+  const auto normalized = for_clients(upstream_reply, *upstream_shape);
+  const auto reply = normalized ? std::span{*normalized} : upstream_reply;
+  const auto shape = walk_reply(reply);
+  if (!shape) std::abort();
+  ReplyCache cache{1 << 20};
+  const TimePoint now{};
+  cache.store(now, CacheKey{query}.view(), reply, *shape);
+  const auto stored = sorted_data(reply, *shape, shape->ttl_offsets.size());
+  for (const std::size_t limit : {reply.size(), reply.size(), reply.size() / 2}) {
+    std::vector<std::byte> out(std::max(limit, question.size()));
+    const auto hit = cache.find(now, question, query, out.size(), out);
+    if (!hit) return;
+    out.resize(hit->size);
+    const auto served = walk_reply(out);
+    if (!served || served->cut) std::abort();
+    if (!hit->truncated && served->ttl_offsets != shape->ttl_offsets) std::abort();
+    if (!std::ranges::includes(stored, sorted_data(out, *served, served->ttl_offsets.size()))) {
+      std::abort();
+    }
+  }
+}
+
 }  // namespace
 
 // An upstream says anything at all to a question of ours. The input is the reply from the end of
@@ -59,5 +101,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (input.size() > 4) reply.insert(reply.end(), input.begin() + 4, input.end());
   answer_with(reply, question, query, false);
   answer_with(reply, question, query, true);
+  check_cached(reply, question, query);
+  reply[query.question_end - 3U] = std::byte{type::kAaaa};
+  check_cached(reply, question, query);
   return 0;
 }

@@ -148,12 +148,15 @@ TEST_CASE("a truncated reply is asked again over TCP") {
   }
   SUBCASE("TCP fails: the truncated reply is better than none") {
     scene.forwarder.on_error(scene.now, tcp.exchange, tcp.upstream, Transport::tcp, scene.actions);
-    for (const auto& deliver : scene.replies()) {
-      CHECK(parse_reply(deliver.reply)->data(1).size() == 3);
-    }
+    const std::size_t other = scene.only_send().upstream;
+    scene.forwarder.on_error(scene.now, tcp.exchange, other, Transport::tcp, scene.actions);
+    const auto replies = scene.replies();
+    CHECK(replies.size() == 2);
+    for (const auto& deliver : replies) CHECK(parse_reply(deliver.reply)->data(1).size() == 3);
   }
   SUBCASE("TCP brings a failure: the same, and at once") {
     scene.reply_to(tcp, reply_of(tcp.query, rcode::kServFail, 0));
+    scene.reply_to(scene.only_send(), reply_of(tcp.query, rcode::kServFail, 0));
     const auto replies = scene.replies();
     CHECK(replies.size() == 2);
     for (const auto& deliver : replies) CHECK(parse_reply(deliver.reply)->data(1).size() == 3);

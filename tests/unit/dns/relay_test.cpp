@@ -93,6 +93,29 @@ TEST_CASE("logged queries say who asked for what, and who answered") {
   }
 }
 
+TEST_CASE("a reload keeps stale entries, unless it changes their upstreams") {
+  std::atomic<bool> failing{false};
+  const auto script = [&](const Bytes& query, int) {
+    return std::vector<Bytes>{reply_of(query, 1, failing ? rcode::kRefused : rcode::kNoError)};
+  };
+  ScriptedUpstream upstream{script};
+  ScriptedUpstream replacement{script};
+  ServerOptions options = with_upstreams({upstream.at()});
+  RunningServer running{options};
+  const auto resolve = [&] { return ask_udp(running.at(), "www.example.com", type::kA).rcode; };
+  CHECK(resolve() == rcode::kNoError);
+  failing = true;
+  running.server.reconfigure(options);
+  // The worker reloads asynchronously, and then queries the upstream again.
+  CHECK(eventually([&] {
+    REQUIRE(resolve() == rcode::kNoError);
+    return counter_value(running.server, "muster_dns_cache_stale_total") > 0;
+  }));
+  options.upstreams = {replacement.at()};
+  running.server.reconfigure(options);
+  CHECK(eventually([&] { return resolve() == rcode::kRefused; }));
+}
+
 TEST_CASE("names of others are forwarded, ours and internal ones never") {
   ScriptedUpstream upstream{answers_one};
   RunningServer running{with_upstreams({upstream.at()})};
