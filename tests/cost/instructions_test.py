@@ -15,7 +15,7 @@ require_programs("valgrind")
 
 PROGRAM = BUILD / "tests/cost_workloads"
 CLUSTER_WORKLOADS = ["dns_a", "dns_srv", "dns_nxdomain", "task_update"]  # their input depends on the number of tasks
-WORKLOADS = [*CLUSTER_WORKLOADS, "marathon_time"]
+WORKLOADS = [*CLUSTER_WORKLOADS, "dns_cached_1", "dns_cached_4", "dns_cached_28", "marathon_time"]
 FEW_TASKS, MANY_TASKS = 60, 600
 TOLERANCE = 0.1  # covers patch releases of the toolchain, and glibc's choice of string functions for the CPU
 MAX_GROWTH = 1.3  # for ten times the tasks; ordered maps grow logarithmically

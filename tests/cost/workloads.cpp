@@ -4,6 +4,7 @@
 //   cost_workloads toolchain   prints the compiler and the standard library
 //   cost_workloads TASKS       runs the workloads, and prints the operations of each
 
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -11,16 +12,19 @@
 #include <functional>
 #include <iostream>
 #include <memory>
+#include <span>
 #include <stdexcept>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "base/byte_writer.hpp"
 #include "bench/cluster_tasks.hpp"
 #include "cluster/core/cluster.hpp"
 #include "dns/core/answer.hpp"
 #include "dns/core/catalog.hpp"
+#include "dns/core/forwarder.hpp"
 #include "lb/core/vip_table.hpp"
 #include "marathon/core/timestamp.hpp"
 
@@ -31,6 +35,8 @@ using namespace muster;
 constexpr std::size_t kOperations = 15;
 constexpr std::size_t kTasksPerApp = 4;
 constexpr std::size_t kAgents = 10;
+/// A single server, a typical pool, and a pool that nearly fills a response without EDNS.
+constexpr std::array<std::uint16_t, 3> kCachedAddresses{1, 4, 28};
 constexpr TimePoint kNow{std::chrono::seconds{1000}};
 constexpr cluster::Cluster::WallTime kWall{std::chrono::seconds{1'700'000'000}};
 
@@ -109,6 +115,56 @@ Operation queries(const Node& node, const std::string& prefix, const std::string
   };
 }
 
+/// Returns an upstream's response with `count` A records. `query` must have no OPT record.
+std::vector<std::byte> upstream_response(std::span<const std::byte> query, std::uint16_t count) {
+  constexpr std::uint16_t kQuestionPointer = 0xC00C;
+  constexpr std::uint32_t kTtl = 300;
+  constexpr std::uint32_t kFirstAddress = 0xC0000200;
+  ByteWriter out;
+  out.u16(0);
+  out.u16(dns::flag::kResponse | dns::flag::kRecursionAvailable);
+  out.u16(1);
+  out.u16(count);
+  out.u32(0);
+  out.raw(query.subspan(dns::kHeaderSize));
+  for (std::uint32_t i = 0; i < count; ++i) {
+    out.u16(kQuestionPointer);
+    out.u16(dns::type::kA);
+    out.u16(dns::kClassIn);
+    out.u32(kTtl);
+    out.u16(sizeof kFirstAddress);
+    out.u32(kFirstAddress + i);
+  }
+  return std::move(out).release();
+}
+
+/// Queries an external name whose `addresses` A records are in the cache.
+Operation cached_queries(const Node& node, std::uint16_t addresses) {
+  constexpr std::size_t kCacheBytes = 1 << 20;
+  const auto name = dns::Name::parse("www.example.com");
+  const auto upstream = dns::Upstream::parse("192.0.2.53");
+  if (!name || !upstream) throw std::runtime_error{"invalid DNS name or upstream"};
+  const auto message = dns::make_query(*name, dns::type::kA, {.id = 1, .udp_size = 0});
+  dns::Query query;
+  if (dns::parse_query(message, query) != dns::QueryVerdict::ok) {
+    throw std::runtime_error{"invalid DNS query"};
+  }
+  const auto forwarder = std::make_shared<dns::Forwarder>(dns::ForwarderOptions{
+      .upstreams = {*upstream}, .zone_upstreams = {}, .cache_octets = kCacheBytes});
+  dns::Forwarder::Actions actions;
+  forwarder->ask(kNow, message, query, dns::Transport::udp, 1, actions);
+  forwarder->on_reply(kNow, actions.sends.at(0).exchange, 0, dns::Transport::udp, 0,
+                      upstream_response(message, addresses), actions);
+  return [&node, forwarder, message, query,
+          response = std::vector<std::byte>(dns::kMaxMessageSize)](std::size_t) mutable {
+    const dns::Answer answer = dns::answer(message, node.zones(), {}, response, query);
+    const auto hit = forwarder->cached(kNow, message, query, dns::Transport::udp, response);
+    if (answer.kind != dns::Answer::Kind::forward || !hit || hit->truncated) {
+      throw std::runtime_error{"the response is not from the cache"};
+    }
+  };
+}
+
 /// Adds one instance to each of several apps.
 Operation task_updates(Node& node, std::size_t tasks) {
   std::vector<Observation> events(kOperations);
@@ -141,6 +197,10 @@ void run_workloads(std::size_t tasks) {
   measure("dns_a", queries(node, "", ".marathon.mesos", dns::type::kA, true));
   measure("dns_srv", queries(node, "_", "._tcp.marathon.mesos", dns::type::kSrv, true));
   measure("dns_nxdomain", queries(node, "missing-", ".marathon.mesos", dns::type::kA, false));
+  cached_queries(node, 2)(0);  // the first call binds library functions
+  for (const std::uint16_t addresses : kCachedAddresses) {
+    measure("dns_cached_" + std::to_string(addresses), cached_queries(node, addresses));
+  }
   measure("task_update", task_updates(node, tasks));
   parse_marathon_time(0);  // the first call binds library functions
   measure("marathon_time", parse_marathon_time);
