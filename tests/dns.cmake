@@ -25,6 +25,7 @@ muster_test(dns_import_test LABEL unit
   DEPENDS muster::cli muster::config)
 
 muster_pytest("dns: external names resolve as with glibc alone" e2e/dns/dns_glibc_test.py TIMED)
+muster_pytest("dns: delv validates forwarded and cached responses" e2e/dns/dnssec_test.py)
 muster_pytest("dns: status reports missing, failing and looping upstreams" e2e/dns/dns_upstream_status_test.py)
 muster_pytest("dns: one client's load is visible, and fails no other client" e2e/dns/dns_overload_test.py SELECT "not slow")
 muster_pytest("dns: a TLS connection with many ignored queries is replaced" e2e/dns/dns_overload_test.py SELECT slow LABELS long)
