@@ -1,10 +1,12 @@
 #include "mesos/core/canary_labels.hpp"
 
 #include <algorithm>
+#include <array>
 
 #include "base/canary_label.hpp"
 #include "base/problems.hpp"
 #include "base/text.hpp"
+#include "mesos/core/label_hints.hpp"
 
 namespace muster::mesos {
 namespace {
@@ -19,6 +21,25 @@ CanaryLabels::Percent percent_or_standby(std::string_view value) {
   return parse_canary_percent(value).value_or(0);
 }
 
+/// Returns true if the lowercase letters after "canary" mean a share of the traffic. They must
+/// match as a whole, because a key such as `VIP_0_CANARY_ERROR_PERCENT` is another program's.
+bool names_traffic_share(std::string_view letters) {
+  constexpr std::string_view kTraffic = "traffic";
+  if (letters.starts_with(kTraffic)) letters.remove_prefix(kTraffic.size());
+  constexpr auto kWords = std::to_array<std::string_view>(
+      {"%", "pc", "pct", "fraction", "ratio", "share", "split", "weightpct", "weightpercent"});
+  return std::string_view{"percentage"}.starts_with(letters) ||
+         std::ranges::count(kWords, letters) > 0 || is_one_typo_apart(letters, "percent") ||
+         is_one_typo_apart(letters, "percentage") || is_one_typo_apart(letters, "weight");
+}
+
+/// Returns true for a number that other load balancers accept as a share, such as 0.05 or 200.
+bool is_decimal_share(std::string_view value) {
+  value = trim(trim(value), "% ");
+  return value.find_first_not_of("0123456789.") == std::string_view::npos &&
+         std::ranges::count(value, '.') <= 1 && !trim(value, ".").empty();
+}
+
 }  // namespace
 
 std::optional<std::string_view> strip_canary_suffix(std::string_view key) {
@@ -31,7 +52,7 @@ std::optional<std::string_view> strip_canary_suffix(std::string_view key) {
 
 bool is_misspelled_canary(std::string_view key, std::string_view value) {
   const std::string_view name = trim(key);
-  if (!equals_ignoring_case(name.substr(0, 3), "vip") || !parse_canary_percent(value)) return false;
+  if (!equals_ignoring_case(name.substr(0, 3), "vip") || !is_decimal_share(value)) return false;
   if (name == key && strip_canary_suffix(key)) return false;
   std::string letters = ascii_lower(name.substr(3, kMaxText));
   std::erase_if(letters, [](char c) { return c == '_' || c == '-' || c == ' '; });
@@ -41,8 +62,10 @@ bool is_misspelled_canary(std::string_view key, std::string_view value) {
   const std::string_view vip = std::string_view{letters}.substr(0, position);
   const bool names_vip =
       vip.starts_with("port") || (!vip.empty() && vip.find_first_not_of("0123456789") == vip.npos);
-  return names_vip &&
-         std::string_view{"percentage"}.starts_with(letters.substr(position + kCanary.size()));
+  const std::string_view ending = std::string_view{letters}.substr(position + kCanary.size());
+  // Without a word for the share, another number may be a version.
+  return names_vip && names_traffic_share(ending) &&
+         (!ending.empty() || parse_canary_percent(value).has_value());
 }
 
 CanaryLabels::CanaryLabels(const TaskInfo& info) : info_{info} {

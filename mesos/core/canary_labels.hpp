@@ -13,8 +13,9 @@ namespace muster::mesos {
 /// Returns `VIP_0` for the key `VIP_0_CANARY_PERCENT`, and nothing for a key with another ending.
 std::optional<std::string_view> strip_canary_suffix(std::string_view key);
 
-/// Returns true for a label such as `VIP_0_CANARY: 5`. Only its value distinguishes it from a VIP.
-/// A key with other words, such as `vip_canary_enabled`, may belong to another program.
+/// Returns true for a label such as `VIP_0_CANARY: 5` or `VIP_0_CANARY_WEIGHT: 5`. Only its value
+/// distinguishes it from a VIP. A key with other words, such as `vip_canary_enabled`, may belong to
+/// another program.
 bool is_misspelled_canary(std::string_view key, std::string_view value);
 
 /// Matches a task's canary labels with its VIP labels. A mistake makes the task a standby, because

@@ -14,22 +14,6 @@ namespace {
 
 constexpr std::size_t kMaxHintedKey = 64;
 
-/// Returns true if the words differ in at most one insertion, deletion, replacement or swap of
-/// neighbors. Ignores letter case.
-bool is_one_typo_apart(std::string_view a, std::string_view b) {
-  if (a.size() < b.size()) std::swap(a, b);
-  if (a.size() - b.size() > 1) return false;
-  std::size_t same = 0;
-  while (same < b.size() && ascii_lower(a[same]) == ascii_lower(b[same])) ++same;
-  a.remove_prefix(same);
-  b.remove_prefix(same);
-  if (b.empty()) return true;
-  if (a.size() > b.size()) return equals_ignoring_case(a.substr(1), b);
-  if (equals_ignoring_case(a.substr(1), b.substr(1))) return true;
-  return ascii_lower(a[0]) == ascii_lower(b[1]) && ascii_lower(a[1]) == ascii_lower(b[0]) &&
-         equals_ignoring_case(a.substr(2), b.substr(2));
-}
-
 /// Three letters resemble many words, so the value must also look like a VIP: `/web:80`.
 std::string similar_vip_label(std::string_view key, std::string_view value) {
   const std::size_t stem = key.find_last_not_of("0123456789_- ") + 1;  // npos + 1 is 0
@@ -92,6 +76,20 @@ std::string_view traefik_equivalent(std::string_view key) {
 }
 
 }  // namespace
+
+bool is_one_typo_apart(std::string_view a, std::string_view b) {
+  if (a.size() < b.size()) std::swap(a, b);
+  if (a.size() - b.size() > 1) return false;
+  std::size_t same = 0;
+  while (same < b.size() && ascii_lower(a[same]) == ascii_lower(b[same])) ++same;
+  a.remove_prefix(same);
+  b.remove_prefix(same);
+  if (b.empty()) return true;
+  if (a.size() > b.size()) return equals_ignoring_case(a.substr(1), b);
+  if (equals_ignoring_case(a.substr(1), b.substr(1))) return true;
+  return ascii_lower(a[0]) == ascii_lower(b[1]) && ascii_lower(a[1]) == ascii_lower(b[0]) &&
+         equals_ignoring_case(a.substr(2), b.substr(2));
+}
 
 std::string traefik_label_hint(const std::vector<std::string_view>& keys) {
   return "muster ignores Traefik's labels: " + join(keys, ", ", [](std::string_view key) {

@@ -41,9 +41,15 @@ TEST_CASE("an invalid canary label is reported, and makes the task a standby") {
 TEST_CASE("a misspelled canary key is reported, and makes the task a standby") {
   for (const char* key :
        {"VIP_0_CANARY", "VIP_0_CANARY_PERCENTAGE", "VIP_0_CANARY-PERCENT", "VIP_0_CANARY_PERCENT ",
-        " VIP_0_CANARY_PERCENT", "vip_port0_canary", "VIP0_CANARY"}) {
+        " VIP_0_CANARY_PERCENT", "vip_port0_canary", "VIP0_CANARY", "VIP_0_CANARY_PCT",
+        "VIP_0_CANARY_WEIGHT", "VIP_0_CANARY_SHARE", "VIP_0_CANARY_PRECENT",
+        "VIP_0_CANARY_TRAFFIC_PERCENT", "vip_port0_canary_weight"}) {
     CAPTURE(key);
     CHECK(canary_of({{"VIP_0", "/web:80"}, {key, "5"}}) == "0 vip_policy");
+  }
+  for (const char* value : {"0.05", "200", "2.5%"}) {
+    CAPTURE(value);
+    CHECK(canary_of({{"VIP_0", "/web:80"}, {"VIP_0_CANARY_WEIGHT", value}}) == "0 vip_policy");
   }
   CHECK(canary_of({{"VIP_0", "/web:80"}, {"VIP_0_CANARY", "5"}, {"VIP_0_CANARY_PERCENT", "30"}}) ==
         "30 vip_policy");
@@ -51,8 +57,12 @@ TEST_CASE("a misspelled canary key is reported, and makes the task a standby") {
 
 TEST_CASE("other labels that mention a canary make no standby") {
   CHECK(canary_of({{"VIP_CANARY", "/web-canary:80"}}) == "main");
-  for (const char* key : {"vip_canary_enabled", "VIP_CANARY_ANALYSIS_MINUTES", "VIP_0_IS_CANARY",
-                          "vip_customers_canary", "VIP_0_CANARY_ENABLED", "vip_canary"}) {
+  CHECK(canary_of({{"VIP_0_CANARY_WEIGHT", "/web-canary:80"}}) == "main");
+  CHECK(canary_of({{"VIP_0", "/web:80"}, {"VIP_0_CANARY", "2.1"}}).starts_with("main"));
+  for (const char* key :
+       {"vip_canary_enabled", "VIP_CANARY_ANALYSIS_MINUTES", "VIP_0_IS_CANARY",
+        "vip_customers_canary", "VIP_0_CANARY_ENABLED", "vip_canary", "VIP_0_CANARY_DURATION",
+        "VIP_0_CANARY_ERROR_PERCENT", "vip_canary_weight"}) {
     CAPTURE(key);
     CHECK(canary_of({{"VIP_0", "/web:80"}, {key, "0"}}).starts_with("main"));
   }
