@@ -18,7 +18,7 @@ muster_library(dev::core
   DEPENDS muster::base muster::dns::core Boost::json Boost::url OpenSSL::Crypto)
 
 muster_library(dev::io
-  HEADERS apps/app_files.hpp cluster/cluster.hpp cluster/cluster_impl.hpp cluster/cni.hpp commands.hpp control.hpp cluster/daemons.hpp fail.hpp cluster/health.hpp
+  HEADERS apps/app_files.hpp apps/label_check.hpp cluster/cluster.hpp cluster/cluster_impl.hpp cluster/cni.hpp commands.hpp control.hpp cluster/daemons.hpp fail.hpp cluster/health.hpp
     cluster/agent_server.hpp
     http_server.hpp http_text.hpp cluster/launcher.hpp load/load.hpp marathon/marathon_server.hpp cluster/node.hpp cluster/reaper.hpp run.hpp cluster/sandbox.hpp
     load/serve.hpp cluster/supervisor.hpp cluster/port_forwarder.hpp cluster/user_namespace.hpp
@@ -26,8 +26,8 @@ muster_library(dev::io
     cluster/agent_server.cpp
     http_server.cpp http_text.cpp cluster/launcher.cpp load/load.cpp
     marathon/marathon_server.cpp cluster/node.cpp cluster/reaper.cpp run.cpp cluster/sandbox.cpp load/serve.cpp cluster/supervisor.cpp
-    cluster/port_forwarder.cpp cluster/user_namespace.cpp
-  DEPENDS muster::dev::core muster::base::io muster::metrics::gzip OpenSSL::SSL)
+    cluster/port_forwarder.cpp cluster/user_namespace.cpp apps/label_check.cpp
+  DEPENDS muster::dev::core muster::mesos::core muster::base::io muster::metrics::gzip OpenSSL::SSL)
 
 add_executable(muster-dev main.cpp)
 target_link_libraries(muster-dev PRIVATE muster_options muster::dev::io CLI11::CLI11)

@@ -157,7 +157,7 @@ class CommandLine {
 
   void add_cluster_commands() {
     CLI::App* check =
-        add("check", "Validate and summarize app definitions without starting a cluster",
+        add("check", "Validate app definitions and their labels without starting a cluster",
             [this] { return check_files(run_.files); });
     check->add_option("APP.json", run_.files, "Read the Marathon app definitions in these files")
         ->type_name("")

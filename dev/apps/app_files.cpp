@@ -7,6 +7,7 @@
 #include "base/io/state_file.hpp"
 #include "base/shown_text.hpp"
 #include "base/text.hpp"
+#include "dev/apps/label_check.hpp"
 
 namespace muster::dev {
 
@@ -28,6 +29,18 @@ void add_apps(std::vector<App> new_apps, const std::string& file, std::vector<Ap
     }
     apps.push_back(std::move(app));
   }
+}
+
+/// Prints the app's summary, its VIPs and its label errors. Returns true if it has no such error.
+bool print_checked_app(const App& app) {
+  std::fputs(describe(app).c_str(), stdout);
+  const LabelReport labels = check_labels(app);
+  for (const std::string& vip : labels.vips) std::printf("  VIP %s\n", vip.c_str());
+  for (const std::string& note : labels.notes) std::printf("  note: %s\n", printable(note).c_str());
+  for (const std::string& error : labels.errors) {
+    std::printf("  error: %s\n", printable(error).c_str());
+  }
+  return labels.errors.empty();
 }
 
 }  // namespace
@@ -68,7 +81,9 @@ int check_files(const std::vector<std::string>& files) {
     try {
       AppFile parsed = load_file(file);
       std::printf("%s: %s\n", file.c_str(), plural(parsed.apps.size(), "app").c_str());
-      for (const App& app : parsed.apps) std::fputs(describe(app).c_str(), stdout);
+      for (const App& app : parsed.apps) {
+        if (!print_checked_app(app) && status == 0) status = 3;
+      }
       for (const std::string& notice : merge_similar_notices(parsed.notices)) {
         std::printf("note: %s\n", printable(notice).c_str());
       }

@@ -22,7 +22,8 @@ std::string read_file(const std::string& path);
 /// Loads the apps of all files, and prints notices and warnings to stderr. Throws UsageError.
 std::vector<App> load_apps(const std::vector<std::string>& files, bool stand_ins);
 
-/// Prints a summary of each file. Returns the exit status, which is 2 if any file is invalid.
+/// Prints a summary of each file. Returns the exit status: 2 if any file is invalid, and otherwise
+/// 3 if the daemon would report a label.
 int check_files(const std::vector<std::string>& files);
 
 }  // namespace muster::dev
