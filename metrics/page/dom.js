@@ -23,6 +23,13 @@ export function setWrappableText(element, text) {
   if (element.textContent !== text) element.replaceChildren(...wrappable(text));
 }
 
+/** Sets a text that contains endpoints, and keeps each port on one line. */
+export function setEndpointText(element, text) {
+  if (element.textContent === text) return;
+  const parts = text.split(/(:\d+)(?= |$)/);
+  element.replaceChildren(...parts.map((part, i) => (i % 2 ? make('span', {class: 'port'}, part) : part)));
+}
+
 export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }

@@ -1,4 +1,4 @@
-// The apps that are down or degraded, at the top of the page: each with its cause, its age and its affected clients.
+// The failed and degraded apps, at the top of the page: each with its cause, its age and its affected clients.
 
 import {byId, List, make, setAttr, setText, wrappable} from './dom.js';
 import {count, duration, levelOf, withHostNames} from './model.js';
@@ -27,7 +27,7 @@ const rows = new List(byId('failing-apps'), ({id}) => {
       const level = levelOf(health.status.state);
       setAttr(dot, 'data-state', level);
       setAttr(state, 'data-state', level);
-      setText(state, level === 'bad' ? 'down' : 'degraded');
+      setText(state, String(health.status.state));
       setText(
           since, ` for ${duration(health.since_seconds)}, ${count(health.usable)} of ${count(health.wanted)} usable`);
       setText(cause, withHostNames(health.status.cause, nodes));

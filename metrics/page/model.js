@@ -123,12 +123,13 @@ export function withClusterFailures(summary, apps) {
   return {...summary, failed: failed.length, degraded: degraded.length, failing: [...failed, ...degraded]};
 }
 
-/** Returns "2 of 12 apps are down, and 1 is degraded", or an empty string if no app fails. */
+/** Returns "2 of 12 apps have failed, and 1 is degraded", or an empty string if no app fails. */
 export function failingAppsTitle({total = 0, failed = 0, degraded = 0} = {}) {
   const verb = (number) => (number === 1 ? 'is' : 'are');
-  const share = (number) => `${count(number)} of ${count(total)} ${total === 1 ? 'app' : 'apps'} ${verb(number)}`;
-  if (failed === 0) return degraded === 0 ? '' : `${share(degraded)} degraded`;
-  return `${share(failed)} down${degraded === 0 ? '' : `, and ${count(degraded)} ${verb(degraded)} degraded`}`;
+  const share = (number) => `${count(number)} of ${count(total)} ${total === 1 ? 'app' : 'apps'}`;
+  if (failed === 0) return degraded === 0 ? '' : `${share(degraded)} ${verb(degraded)} degraded`;
+  const others = degraded === 0 ? '' : `, and ${count(degraded)} ${verb(degraded)} degraded`;
+  return `${share(failed)} ${failed === 1 ? 'has' : 'have'} failed${others}`;
 }
 
 /** The headlines of the problems that affect all apps on a node, or its knowledge of them. */

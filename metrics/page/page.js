@@ -7,7 +7,7 @@ import {VipFeed} from './feed.js';
 import {health, mergeAddresses, pause, withClusterFailures} from './model.js';
 import {Nodes} from './nodes.js';
 import {isNarrowed, readPlace} from './place.js';
-import {problemLinks, runbookLink} from './problems.js';
+import {problemLinks, runbookLink, withOutages} from './problems.js';
 import {Rates, totals, vipKey} from './rates.js';
 import {TaskList} from './task_list.js';
 import {showChanges, showFigures, showHealth, showLookup, showTop} from './view.js';
@@ -190,9 +190,10 @@ function show(answering) {
   document.body.classList.toggle('stale', !answering);
   const seen = lastAnswer === null ? null : (Date.now() - lastAnswer) / 1000;
   const summary = health({...latest, answering, seen});
+  const vips = answering ? withOutages(latest.vips, latest.status, apps, latest.more === 0) : [];
   for (const detail of summary.details) {
     if (detail.kind !== undefined)
-      detail.links = problemLinks(detail, latest);
+      detail.links = problemLinks(detail, {...latest, vips});
     else if (summary.kind === 'not_ready')
       detail.links = [runbookLink()];
   }
@@ -203,7 +204,7 @@ function show(answering) {
   showTop(latest);
   const perSecond = rates.sum(latest.vips.map(vipKey));
   showFigures({...latest, perSecond});
-  vipsView.show(latest.vips, latest.status.cluster?.complete !== false, latest.more);
+  vipsView.show(vips, latest.status.cluster?.complete !== false, latest.more);
   nodesView.show(latest.nodes, place);
   refreshTasks();
   refreshApp();

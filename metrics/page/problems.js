@@ -1,4 +1,5 @@
-// Links from a problem in /v1/status to the VIPs or nodes that it affects, and to its runbook section.
+// Links from a problem in /v1/status to the VIPs or nodes that it affects, and to its runbook section. Also marks
+// the VIPs that have an outage.
 
 import {nodeHost, shortName, vipLabel} from './model.js';
 import {hostOf, linkTo} from './place.js';
@@ -90,6 +91,35 @@ function mentionedVips(problem, vips) {
   return vips.filter(
       (vip) => [vipLabel(vip), shortName(vip), vip.vip, ...String(vip.address).split(' ')].some(
           (name) => words.has(name)));
+}
+
+/**
+ * Shows the outages of failed apps in the list of VIPs. In a crash loop, a VIP is missing while its app has no task,
+ * and looks healthy while a task starts. `isComplete` is false if some VIPs have not been fetched yet.
+ */
+export function withOutages(vips, status, apps, isComplete) {
+  const failedApps = new Map();  // by VIP label
+  // The status is newer than the list of apps, but may be truncated.
+  for (const app of new Map([...apps, ...status.apps?.failing ?? []].map((one) => [one.id, one])).values()) {
+    if (app.health.status.state !== 'failed' || !(status.apps?.failed > 0)) continue;
+    for (const label of app.health.vips ?? []) failedApps.set(label, app);
+  }
+  if (failedApps.size === 0) return vips;
+  const outage = ({health}) =>
+      ({state: 'failed', reason: health.status.reason, usable: 0, total: health.wanted, status: health.status});
+  // An app can also fail while its VIP works, so only the daemon's problem overrides the state of a listed VIP.
+  const problems = (status.problems ?? []).filter(({kind}) => kind === 'vips_empty');
+  const empty = new Set(problems.flatMap((problem) => mentionedVips(problem, vips)));
+  const rows = vips.map((vip) => {
+    const app = failedApps.get(vipLabel(vip));
+    failedApps.delete(vipLabel(vip));
+    return app && empty.has(vip) && vip.state !== 'failed' ? {...vip, ...outage(app)} : vip;
+  });
+  for (const [label, app] of isComplete ? failedApps : []) {
+    const [name, protocol] = label.split('/');
+    rows.push({vip: name, address: name, protocol, apps: [app.name], ...outage(app)});
+  }
+  return rows;
 }
 
 function mentionedNodes(problem, nodes) {

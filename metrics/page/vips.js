@@ -1,6 +1,6 @@
 // The list of VIPs. An expanded VIP shows its backends and their tasks.
 
-import {byId, kPage, List, make, more, setText, setAttr, setWrappableText} from './dom.js';
+import {byId, kPage, List, make, more, setEndpointText, setText, setAttr, setWrappableText} from './dom.js';
 import {backendsOf} from './feed.js';
 import {backendText, callNames, count, pickVips, rate, shortName, vipLabel} from './model.js';
 import {linkTo} from './place.js';
@@ -80,7 +80,7 @@ function vipDetails(rates, loadReports) {
         [...new Map(rows.map((row) => [row.backend.endpoint || row.backend.task, row])).values()],
         ({backend}) => backend.endpoint || backend.task);
     table.hidden = rows.length === 0;
-    const status = reports.map((report) => report.status).find(({state}) => state !== 'ok');
+    const status = reports.map((report) => report.status).find(({state}) => state !== 'ok') ?? vip.status;
     setText(verdict, status ? `${status.state}: ${status.cause}. Next step: ${status.next_step}.` : '');
     setText(command, `muster trace ${shortName(vip)}`);
     setAttr(link, 'href', linkTo({vip: vipLabel(vip)}));
@@ -145,11 +145,11 @@ function vipRow(rates, loadReports) {
       const {vip, state} = row;
       setAttr(dot, 'data-state', state.state);
       setAttr(dot, 'aria-label', {good: 'healthy', warn: 'degraded', bad: 'unavailable'}[state.state]);
-      setText(name, shortName(vip));
+      setEndpointText(name, shortName(vip));
       setText(tail, ` ${vip.protocol}`);
       setText(reason, state.reason ?? '');
       setAttr(reason, 'data-state', state.state);
-      setText(address, vip.address === vip.vip ? '' : String(vip.address));
+      setEndpointText(address, vip.address === vip.vip ? '' : String(vip.address));
       setAttr(details, 'data-name', String(vip.vip));
       drawBlocks(blocks, vip);
       setText(stateText, state.text);
@@ -218,7 +218,7 @@ export class Vips {
   }
 
   #rows() {
-    return this.#vips.map((vip) => this.list.row(vipKey(vip))).filter(Boolean);
+    return this.#vips.map((vip) => this.list.row(vipLabel(vip))).filter(Boolean);
   }
 
   #draw() {
@@ -227,8 +227,8 @@ export class Vips {
         this.#vips, {filter: byId('vips-filter').value, sort, rates: this.rates, place: this.#place, idOf: this.idOf});
     const focused = this.list.focused();
     // Keep the focused row even if it has moved beyond the limit.
-    const shown = rows.filter((row, i) => i < this.#limit || vipKey(row.vip) === focused);
-    this.list.show(shown, (row) => vipKey(row.vip));
+    const shown = rows.filter((row, i) => i < this.#limit || vipLabel(row.vip) === focused);
+    this.list.show(shown, (row) => vipLabel(row.vip));
     const all = this.#vips.length + this.#more, isWhole = this.#more === 0;
     setText(
         byId('vips-count'), rows.length === this.#vips.length ? count(all) : `${count(rows.length)} of ${count(all)}`);
@@ -250,7 +250,7 @@ export class Vips {
   #follow(first) {
     if (this.#wanted === null || !first?.named) return;
     this.#wanted = null;
-    const row = this.list.row(vipKey(first.vip));
+    const row = this.list.row(vipLabel(first.vip));
     row.open();
     row.summary.focus();
     row.summary.scrollIntoView({block: 'center'});

@@ -55,8 +55,8 @@ for (const width of [360, 1280]) {
     return onPage(responses, {viewport: {width, height: 800}}, async (page) => {
       const first = page.locator('#failing-apps li').first();
       await first.filter({hasText: 'Affects'}).waitFor();
-      assert.equal(await page.textContent('#health-title'), '1 of 4 apps is down, and 1 is degraded');
-      assert.match(await first.textContent(), /^\/orders down for 74 s, 0 of 2 usable0 of 2 .*\/green\/web, host processes on agent2.example.org \(10.66.0.2\).*120 of 120/);
+      assert.equal(await page.textContent('#health-title'), '1 of 4 apps has failed, and 1 is degraded');
+      assert.match(await first.textContent(), /^\/orders failed for 74 s, 0 of 2 usable0 of 2 .*\/green\/web, host processes on agent2.example.org \(10.66.0.2\).*120 of 120/);
       const last = await page.locator('#failing-apps li').nth(1).boundingBox();
       assert.ok(last.y + last.height < 800);
       assert.deepEqual(await page.locator('#apps-list .dot').evaluateAll((dots) => dots.map((dot) => dot.dataset.state)), ['bad', 'warn', 'good', 'good']);
@@ -69,6 +69,38 @@ for (const width of [360, 1280]) {
     });
   });
 }
+
+test('the VIP of an app in a crash loop has a red row, also while it has no task', () => {
+  const crashing = (name) => appRow(`/${name}`, name, 0, {status: diagnosis('failed', 'crash_loop'), wanted: 2, since_seconds: 40, vips: [`${name}.marathon:80/tcp`]});
+  const unrouted = appRow('/web', 'web', 3, {status: diagnosis('failed', 'route_errors'), since_seconds: 40, vips: ['web.marathon:80/tcp']});
+  const problems = [{kind: 'vips_empty', level: 'bad', text: '2 VIPs have no usable backend: cart.marathon:80, orders.marathon:80', since_seconds: 40}];
+  const responses = minimalApi([vip('web.marathon'), vip('cart.marathon', [1], {id: 2})],
+      {'/v1/status': {...status(), problems, apps: {total: 3, failed: 3, degraded: 0, failing: [crashing('orders'), crashing('cart'), unrouted]}}});
+  return onPage(responses, {}, async (page) => {
+    await page.locator('#vips-list li').first().waitFor();
+    const rows = await page.locator('#vips-list summary').evaluateAll((all) => all.map((row) => `${row.querySelector('b').textContent} ${row.querySelector('.dot').dataset.state}`));
+    assert.deepEqual(rows, ['cart.marathon:80 bad', 'orders.marathon:80 bad', 'web.marathon:80 good']);
+    await page.locator('#health a[href*="orders.marathon"]').click();
+    await page.locator('#vips-list details[open]', {hasText: 'the cause of crash_loop'}).waitFor();
+  });
+});
+
+test('the port of an IPv6 VIP stays on one line', () => {
+  const vips = Array.from({length: 20}, (_, i) => ({...vip(`db${i}.marathon`, [1], {id: i + 1, port: 5432}), address: `[fd01:c::${'47b4:b4e5:3c28:f6da0'.slice(0, i + 1)}]:5432`}));
+  return onPage(minimalApi(vips), {viewport: {width: 1280, height: 800}}, async (page) => {
+    await page.locator('#vips-list li').nth(19).waitFor();
+    const lineCounts = await page.locator('#vips-list .address').evaluateAll((addresses) => addresses.map((address) => {
+      const texts = document.createTreeWalker(address, NodeFilter.SHOW_TEXT), range = document.createRange();
+      while (texts.nextNode()) {
+        if (!texts.currentNode.data.endsWith('5432')) continue;
+        range.selectNodeContents(texts.currentNode);
+        range.setStart(texts.currentNode, texts.currentNode.length - 4);
+      }
+      return range.getClientRects().length;
+    }));
+    assert.deepEqual(lineCounts, Array(20).fill(1));
+  });
+});
 
 test("a node's own fault is the headline, and replaces the rows of the apps that it affects", () => {
   const lost = appRow('/search', 'search', 1, {status: diagnosis('failed', 'cut_off'), since_seconds: 40});
@@ -87,7 +119,7 @@ test("the headline counts an app that only other nodes' clients cannot reach", (
   const unreachable = appRow('/orders', 'orders', 1, {status: diagnosis('failed', 'connection_refused'), since_seconds: 40});
   const responses = minimalApi(undefined, {'/v1/status': {...status(), apps: {total: 3, failed: 0, degraded: 0, failing: []}},
     '/v1/apps': (query) => [...apps, query.get('nodes') === 'all' ? unreachable : appRow('/orders', 'orders', 1)]});
-  return onPage(responses, {}, (page) => page.locator('#health-title', {hasText: '1 of 3 apps is down'}).waitFor());
+  return onPage(responses, {}, (page) => page.locator('#health-title', {hasText: '1 of 3 apps has failed'}).waitFor());
 });
 
 test('the policy section and the service map show denials with app IDs, in their own color', () => {
