@@ -150,10 +150,11 @@ struct LoadBalancerStatus {
   std::string last_error;
   Omittable<Strings> dropping = {};  // firewall chains that drop forwarded packets by default
   Omittable<std::optional<NamespaceStatus>> namespaces = {};
+  Omittable<std::uint64_t> dual_stack_vips = {};  // `vips` counts each of them twice
 };
 BOOST_DESCRIBE_STRUCT(LoadBalancerStatus, (),
                       (driver, guard, healthy, vips, backends, last_reconcile_seconds, last_error,
-                       dropping, namespaces))
+                       dropping, namespaces, dual_stack_vips))
 
 /// Has only `listen`, which is then the string "off", if DNS is disabled.
 struct DnsStatus {

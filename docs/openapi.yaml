@@ -1365,7 +1365,10 @@ components:
           description: True if the kernel's rules are in sync.
           type: boolean
         vips:
-          description: Number of VIPs in the kernel.
+          description: Number of VIPs in the kernel, with each address counted separately.
+          type: integer
+        dual_stack_vips:
+          description: Number of VIPs that have both an IPv4 and an IPv6 address.
           type: integer
         backends:
           description: Number of backends in the kernel.

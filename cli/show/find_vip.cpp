@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 
 #include "base/app_name.hpp"
 #include "base/nearest.hpp"
@@ -89,8 +90,10 @@ std::string no_such_vip(const api::Vips& vips, std::string_view name) {
   const bool whole = part != wanted.host;  // given with its framework
   std::vector<std::string> alike;
   std::map<std::string, std::string> labels;  // by what people would call them
+  std::set<std::string> seen;                 // a dual-stack VIP has two entries
   for (const api::Vip& vip : vips) {
     const std::string label = label_of(vip);
+    if (!seen.insert(label).second) continue;
     const std::string host = label.substr(0, label.rfind(':'));
     labels.emplace(whole ? host : host.substr(0, host.find('.')), label);
     if (!part.empty() && label.find(part) != std::string::npos) alike.push_back(label);

@@ -208,7 +208,8 @@ std::string show_problems(const api::Status& status) {
 std::string balancer_line(const api::LoadBalancerStatus& lb) {
   if (lb.driver == "off") return with_error(lb.driver, lb.last_error);
   return with_error(lb.driver + (*lb.guard == "iptables" ? " with iptables" : "") + ", " +
-                        plural(*lb.vips, "VIP") + ", " + plural(*lb.backends, "backend"),
+                        plural(*lb.vips - *lb.dual_stack_vips, "VIP") + ", " +
+                        plural(*lb.backends, "backend"),
                     lb.last_error);
 }
 

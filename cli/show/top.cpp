@@ -3,6 +3,7 @@
 #include <cstdio>
 #include <map>
 #include <optional>
+#include <set>
 #include <sys/ioctl.h>
 #include <thread>
 #include <unistd.h>
@@ -58,7 +59,9 @@ class Top {
 std::string head(const api::Status& status, const std::vector<Row>& rows) {
   std::optional<double> rate;
   std::size_t backends = 0;
+  std::set<std::string_view> vips;  // a dual-stack VIP has two rows
   for (const Row& row : rows) {
+    vips.insert(row.vip);
     if (row.connections_per_second) rate = rate.value_or(0) + *row.connections_per_second;
     backends += row.backends;
   }
@@ -67,7 +70,7 @@ std::string head(const api::Status& status, const std::vector<Row>& rows) {
                    (status.ready ? ", ready" : ", NOT READY: " + join(status.not_ready)) +
                    (age.empty() ? "" : ", last Mesos update " + age + " ago")) +
          '\n' +
-         printable(std::to_string(rows.size()) + " VIPs, " + std::to_string(backends) +
+         printable(std::to_string(vips.size()) + " VIPs, " + std::to_string(backends) +
                    " backends, " + std::to_string(status.cluster.tasks) + " tasks" +
                    (rate ? ", " + format_rate(*rate) + " connections/s from this node" : "")) +
          "\n\n";

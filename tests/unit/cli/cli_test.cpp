@@ -195,6 +195,18 @@ TEST_CASE("a name that is none comes with what was probably meant") {
   CHECK(no_such_vip({}, "web").find("muster vips") != std::string::npos);
 }
 
+TEST_CASE("a dual-stack VIP is counted and suggested once") {
+  CHECK(
+      balancer_line(
+          {.driver = "nft", .vips = 11, .backends = 20, .last_error = "", .dual_stack_vips = 4}) ==
+      "nft, 7 VIPs, 20 backends");
+  const auto vips = from_json<api::Vips>(json::array{
+      vip("web.marathon.l4lb.thisdcos.directory:80", "11.0.0.1:80"),
+      vip("web.marathon.l4lb.thisdcos.directory:80", "[fd01:c::1]:80"),
+  });
+  CHECK(suggested_vips(no_such_vip(vips, "web:81")) == "web.marathon:80/tcp");
+}
+
 TEST_CASE("a task without a VIP is found by the names that people give it") {
   const auto vips = from_json<api::Vips>(json::array{
       vip("db.marathon.l4lb.thisdcos.directory:80", "11.0.0.1:80"),
