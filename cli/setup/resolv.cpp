@@ -4,8 +4,10 @@
 #include <chrono>
 #include <sys/stat.h>
 #include <thread>
+#include <utility>
 
 #include "base/io/process.hpp"
+#include "base/shown_text.hpp"
 #include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
@@ -52,6 +54,37 @@ void print_changes(const ResolvOptions& options, const host::ResolverPlan& plan)
 
 void print_warning(const std::string& warning) {
   if (!warning.empty()) print("warning: " + warning + '\n');
+}
+
+/// Returns the file's lines, or one line with the target of a link.
+std::vector<std::string> displayed_lines(const host::FileState& file) {
+  if (file.kind == host::FileState::Kind::link) return {"(link to " + printable(file.text) + ')'};
+  std::string text = file.text;
+  std::ranges::replace(text, '\t', ' ');
+  std::vector<std::string> lines;
+  for (const std::string_view line : split(text, "\r\n")) lines.push_back(printable(line));
+  return lines;
+}
+
+/// Prints the removed and the added lines. A line that moves appears as both.
+void print_changed_lines(const host::FileChange& change) {
+  const std::vector<std::string> before = displayed_lines(change.before);
+  auto next = before.begin();
+  std::string added;
+  const auto print_until = [&](auto end) {
+    for (; next != end; ++next) print("  - " + *next + '\n');
+    print(std::exchange(added, {}));
+  };
+  for (const std::string& line : displayed_lines(change.after)) {
+    const auto kept = std::find(next, before.end(), line);
+    if (kept == before.end()) {
+      added += "  + " + line + '\n';
+    } else {
+      print_until(kept);
+      ++next;
+    }
+  }
+  print_until(before.end());
 }
 
 /// The host's name servers before the installation.
@@ -123,6 +156,7 @@ void print_file_changes(const std::vector<host::FileChange>& changes, bool dry_r
   for (const host::FileChange& change : changes) {
     const bool is_removal = change.after.kind == host::FileState::Kind::missing;
     print((is_removal ? removed : written) + change.path.string() + '\n');
+    if (dry_run && !is_removal) print_changed_lines(change);
   }
 }
 

@@ -30,7 +30,7 @@ struct ResolvOptions {
   Duration verification_timeout{10'000};
 };
 
-/// Prints one line for each file that a setup command changes.
+/// Prints one line for each file that a setup command changes. A dry run adds the changed lines.
 void print_file_changes(const std::vector<host::FileChange>& changes, bool dry_run);
 
 /// Registers muster with the resolver's manager. Then verifies that the host has kept its servers
