@@ -95,6 +95,12 @@ class CommandBuilder {
     duration("--timeout,--time", given_.wait.seconds, "Wait at most this long: 90s, 5m, 1h")
         ->default_str(std::to_string(given_.wait.seconds) + 's');
   }
+  /// Adds the two ways to select tasks. The command must check that one of them is used.
+  void tasks_or_node(std::vector<std::string>& tasks) {
+    positional("task", tasks, "Task IDs, as listed by `muster tasks`")
+        ->excludes(option("--node", "ADDRESS", given_.node,
+                          "Select all tasks on the node with this IP address or Mesos agent ID"));
+  }
   /// Adds the hidden option with which tests redirect changes to another root directory.
   void root(std::filesystem::path& value) { command_.add_option("--root", value)->group(""); }
 
@@ -176,6 +182,8 @@ class CommandTable {
         "Validate the file as if it were installed as this main file or conf.d file");
     check_config.overrides();
     check_config.flag("--reference", given_.reference, "List all configuration keys and exit");
+    // The empty group hides this option, which only generates the manual.
+    check_config.flag("--markdown", given_.markdown, "Print the reference as a table")->group("");
 
     auto reload = add("reload",
                       "Reload the daemon's configuration\n"
@@ -262,11 +270,8 @@ class CommandTable {
   }
 
   void add_keys() {
-    auto keys = add("keys",
-                    "List, generate and rotate gossip keys\n"
-                    "The list marks this node's primary key, which encrypts, as `seals`, and keys "
-                    "that only decrypt as `opens`.",
-                    {"keys list", "keys add < new.key"});
+    auto keys =
+        add("keys", "List, generate and rotate gossip keys", {"keys list", "keys add < new.key"});
     keys.action(given_.keys.action, {"list", "new", "public", "add", "use", "drop"},
                 "new generates a key; public prints the public key for a signing key on stdin; add "
                 "installs a key from stdin; use makes a key primary; drop removes a key")
@@ -327,8 +332,11 @@ class CommandTable {
     edge.positional("url", given_.line, "URL of marathon-lb, for compare");
     add_client("calls", "Show the service map: which apps connect to which VIPs", {"calls web"})
         .positional("name", given_.wanted, "App or VIP name (default: all, busiest first)");
-    add_client("changes", "List recent cluster events, newest first", {"changes", "changes web"})
-        .positional("name", given_.wanted, "App, or text that the event must contain");
+    auto changes = add_client("changes", "List recent cluster events, newest first",
+                              {"changes", "changes web --follow"});
+    changes.positional("name", given_.wanted, "App, or text that the event must contain");
+    changes.flag("-f,--follow", given_.follow,
+                 "Print one event per line, oldest first, and keep printing new events");
 
     auto top = add_client("top", "Monitor connection rates per VIP", {"top --interval 5"});
     top.option("--interval", "SECONDS", given_.top.interval_seconds, "Set the refresh interval")
@@ -378,7 +386,8 @@ class CommandTable {
   void add_deployments() {
     auto wait = add_client("wait",
                            "Wait until an app's tasks are ready on all nodes\n"
-                           "Without --since, tasks from the previous deployment also count.",
+                           "Without --since, tasks from the previous deployment also count. "
+                           "Without --json, prints its progress to stderr.",
                            {"wait web --instances 3 --timeout 5m"});
     wait.positional("app", given_.wanted, "Task name or Marathon app ID")->required();
     wait.timeout();
@@ -395,21 +404,20 @@ class CommandTable {
                    "Wait until no node has connections to the given tasks\n"
                    "Warns if a task still receives new connections; `muster drain` stops them.",
                    {"drained web.instance-1 --timeout 90s"});
-    drained.positional("task", given_.wait.what, "Task IDs, as listed by `muster tasks`")
-        ->required();
+    drained.tasks_or_node(given_.wait.what);
     drained.timeout();
   }
 
   void add_drains() {
     auto drain = add("drain",
                      "Stop new connections to the given tasks on all nodes\n"
-                     "Open connections continue, and the drain lasts until the task ends. Exits "
-                     "with 3 if a node cannot apply it.",
-                     {"drain web.instance-1"});
+                     "Open connections continue, and the drain lasts until the task ends. Warns if "
+                     "an app has no usable task left. Exits with 3 if a node cannot apply it.",
+                     {"drain web.instance-1", "drain --node 10.0.0.7"});
     auto undrain = add("undrain", "Undo `muster drain`", {"undrain web.instance-1"});
     for (CommandBuilder* const command : {&drain, &undrain}) {
-      command->positional("task", given_.drain.tasks, "Task IDs, as listed by `muster tasks`")
-          ->required();
+      command->tasks_or_node(given_.drain.tasks);
+      command->address();
       command->json();
       command->config();
       command->option("--socket", "PATH", given_.drain.socket,

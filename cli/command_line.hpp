@@ -23,6 +23,8 @@ struct Arguments {
   std::string destination;            // where check-config's file will be installed
   bool print_config = false;
   bool reference = false;
+  bool markdown = false;
+  bool follow = false;
   bool dry_run = false;
   int pid = 0;          // of the daemon, for reload
   std::string address;  // empty: metrics.listen of the local configuration
@@ -33,7 +35,7 @@ struct Arguments {
   std::string wanted;  // the main positional argument: an app, a VIP, a file or a URL
   std::string line;    // marathon-lb's command line or URL
   std::string from;    // the calling app, for trace
-  std::string node;    // an address or a Mesos agent ID, for tasks
+  std::string node;    // an address or a Mesos agent ID, to select tasks
   std::string dns_server;
   std::string output;
   cli::TopOptions top;

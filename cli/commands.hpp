@@ -48,6 +48,9 @@ int tasks(const Target&, const std::string& app, const std::string& node);
 int members(const Target&);
 /// Lists the events that mention `part`, or the VIPs of the app with that name.
 int changes(const Target&, const std::string& part);
+/// Prints the same events oldest first, and then each new one. Outlasts a restart of the daemon,
+/// and returns only if the first request or a write fails.
+int follow_changes(const Target&, const std::string& part);
 /// Networks of containers, and this node's part in them; kTrouble while that is not as it should
 /// be.
 int networks(const Target&);
@@ -70,6 +73,7 @@ struct WaitOptions {
   std::optional<std::size_t> instances = {};  // of the app; none: one or more
   std::int64_t since = 0;                     // Unix time: none of its tasks is older
   std::string framework = {};                 // name or ID; empty: any
+  std::string node = {};                      // selects its tasks instead of `what`, for drained()
 };
 /// Ends when the app's deploy is done and all nodes serve it. kTrouble: not in time, and which
 /// nodes lack it; kFailed: no such app.

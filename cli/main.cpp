@@ -23,6 +23,7 @@
 #include "cli/migrate/compare.hpp"
 #include "cli/migrate/import.hpp"
 #include "cli/migrate/import_marathon_lb.hpp"
+#include "cli/setup/config_reference.hpp"
 #include "cli/setup/debug.hpp"
 #include "cli/setup/docker.hpp"
 #include "cli/setup/keys.hpp"
@@ -227,7 +228,7 @@ int check_command(Arguments& given) {
 
 int check_config_command(Arguments& given) {
   if (!given.reference) return cli::check_config(given.config_file, given.set, given.destination);
-  std::fputs(config::config_reference().c_str(), stdout);
+  cli::print(given.markdown ? config::config_reference() : cli::plain_config_reference());
   return 0;
 }
 
@@ -243,9 +244,16 @@ int keys_command(Arguments& given) {
   return cli::keys(given.keys);
 }
 
+void require_tasks_or_node(const Arguments& given, const std::vector<std::string>& tasks) {
+  if (!tasks.empty() || !given.node.empty()) return;
+  throw UsageError{"a task ID or --node ADDRESS is required; see `muster " + given.command +
+                   " --help`"};
+}
+
 cli::DrainOptions drain_options(const Arguments& given) {
+  require_tasks_or_node(given, given.drain.tasks);
   cli::DrainOptions options = given.drain;
-  options.json = given.json;
+  options.node = given.node;
   if (options.socket.empty()) {
     options.socket = config::config_or_defaults(given.config_file).control.socket;
   }
@@ -324,6 +332,16 @@ int wait_command(Arguments& given) {
   return cli::wait(target_of(given), given.wait);
 }
 
+int drained_command(Arguments& given) {
+  require_tasks_or_node(given, given.wait.what);
+  given.wait.node = given.node;
+  return cli::drained(target_of(given), given.wait);
+}
+
+int changes_command(Arguments& given) {
+  return (given.follow ? cli::follow_changes : cli::changes)(target_of(given), given.wanted);
+}
+
 // Adapts a command that changes the host. With --json, its text goes to stderr.
 Run setup(cli::SetupResult (*command)(Arguments&)) {
   return [command](Arguments& given) {
@@ -358,7 +376,7 @@ int run(int argc, char** argv) {
       {"agent", agent_command},
       {"apps", client(cli::apps)},
       {"calls", client(cli::calls)},
-      {"changes", client(cli::changes)},
+      {"changes", changes_command},
       {"check", check_command},
       {"check-config", check_config_command},
       {"cleanup", setup([](Arguments& given) { return cleanup(given.config_file, given.set); })},
@@ -366,8 +384,9 @@ int run(int argc, char** argv) {
       {"connectivity", client(cli::connectivity)},
       {"debug", debug_command},
       {"docker", setup(docker_setup_command)},
-      {"drain", [](Arguments& given) { return cli::drain(drain_options(given)); }},
-      {"drained", [](Arguments& given) { return cli::drained(target_of(given), given.wait); }},
+      {"drain",
+       [](Arguments& given) { return cli::drain(target_of(given), drain_options(given)); }},
+      {"drained", drained_command},
       {"edge", edge_command},
       {"import", import_command},
       {"keys", keys_command},
@@ -385,7 +404,8 @@ int run(int argc, char** argv) {
        [](Arguments& given) { return cli::tasks(target_of(given), given.wanted, given.node); }},
       {"top", [](Arguments& given) { return cli::top(target_of(given), given.top); }},
       {"trace", trace_command},
-      {"undrain", [](Arguments& given) { return cli::undrain(drain_options(given)); }},
+      {"undrain",
+       [](Arguments& given) { return cli::undrain(target_of(given), drain_options(given)); }},
       {"version", [](Arguments& given) { return cli::print_version(given.json); }},
       {"vip", client(cli::vip)},
       {"vips", client(cli::vips)},

@@ -60,9 +60,9 @@ int list_keys(const KeysOptions& options, std::optional<bool> changed = {}) {
   Rows rows{{"KEY", "LOCAL", "INSTALLED ON", "PRIMARY ON"}};
   for (const api::GossipKey& key : known.keys) {
     rows.push_back({key.id,
-                    !key.here   ? "no"
-                    : key.seals ? "seals"
-                                : "opens",
+                    !key.here   ? "absent"
+                    : key.seals ? "primary"
+                                : "installed",
                     std::to_string(key.have) + " of " + std::to_string(known.alive),
                     std::to_string(key.seal)});
   }

@@ -1,10 +1,7 @@
 #include "cli/commands.hpp"
 
 #include <algorithm>
-#include <array>
-#include <chrono>
 #include <cstdio>
-#include <ctime>
 
 #include "base/app_name.hpp"
 #include "base/text.hpp"
@@ -89,25 +86,6 @@ std::string show_members(const std::vector<api::Node>& nodes) {
   return table(rows);
 }
 
-// As the daemon's log has it.
-std::string clock_time(double unix_time) {
-  const auto seconds = static_cast<std::time_t>(unix_time);
-  std::tm parts{};
-  std::array<char, 32> out{};
-  if (gmtime_r(&seconds, &parts) == nullptr) return {};
-  return {out.data(), std::strftime(out.data(), out.size(), "%Y-%m-%d %H:%M:%S", &parts)};
-}
-
-std::string show_changes(const api::Changes& recent, bool is_filtered) {
-  const std::chrono::duration<double> now = std::chrono::system_clock::now().time_since_epoch();
-  Rows rows{{"AGE", "TIME (UTC)", "EVENT"}};
-  for (const api::Change& change : recent.changes) {
-    rows.push_back({span(now.count() - change.at), clock_time(change.at), change.text});
-  }
-  if (rows.size() > 1) return table(rows);
-  return is_filtered ? "no recent change matches\n" : "no changes since the daemon started\n";
-}
-
 }  // namespace
 
 int vips(const Target& target, const std::string& name) {
@@ -131,28 +109,6 @@ int tasks(const Target& target, const std::string& app, const std::string& node)
     std::fputs(('\n' + show_diagnosis(diagnosed->status)).c_str(), stderr);
   }
   return status;
-}
-int changes(const Target& target, const std::string& part) {
-  const auto response = ask_daemon(target, "/v1/changes");
-  if (!response) return complain(target, response.error());
-  auto recent = api::from_json<api::Changes>(*response);
-  // An app's events name its VIPs, whose names may differ from the app's.
-  std::vector<std::string> words{ascii_lower(part)};
-  if (const auto app = part.empty() ? AskError{} : fetch_app(target, part)) {
-    words.push_back(ascii_lower(app->app));
-    for (const api::VipReport& vip : app->vips) words.push_back(vip.label);
-  }
-  std::erase_if(recent.changes, [&words](const api::Change& change) {
-    const std::string text = ascii_lower(change.text);
-    return std::ranges::none_of(
-        words, [&text](const std::string& word) { return text.find(word) != std::string::npos; });
-  });
-  if (target.json) {
-    print_json(part.empty() ? *response : api::to_json(recent));
-  } else {
-    print(show_changes(recent, !part.empty()));
-  }
-  return kGood;
 }
 
 int members(const Target& target) {

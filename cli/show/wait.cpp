@@ -1,6 +1,9 @@
 // `muster wait` and `muster drained`, which poll until a condition holds on all nodes.
 
 #include <algorithm>
+#include <cstdio>
+#include <functional>
+#include <span>
 #include <thread>
 
 #include "api/queries.hpp"
@@ -9,6 +12,7 @@
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
 #include "cli/http_client.hpp"
+#include "cli/show/node_tasks.hpp"
 #include "cli/table.hpp"
 
 namespace muster::cli {
@@ -20,6 +24,11 @@ constexpr std::size_t kMaxListedNodes = 10;
 constexpr Duration kMinRequestTime{1'000};
 /// After the deadline has cut off a request, /healthz shows whether the daemon responds at all.
 constexpr Duration kLivenessTimeout{500};
+/// The daemon accepts 8 KB of headers, and counts the connections of 200 backends per request.
+constexpr std::size_t kTasksPerRequest = 25;
+
+/// Sends a request, and waits at most the given time for its response.
+using PollRequest = std::function<Result<boost::json::value, AskError>(Duration)>;
 
 struct PollResult {
   bool satisfied = false;
@@ -31,13 +40,15 @@ struct PollResult {
 
 /// Polls until the response satisfies `condition` or the timeout expires. Once the daemon has
 /// responded, only a client error ends the wait early, because the daemon may be restarting.
-PollResult poll_until(const Target& target, const std::string& path, Duration timeout,
-                      bool (*condition)(const boost::json::value&)) {
+/// `on_retry` receives each result after which the wait continues.
+PollResult poll_until(const Target& target, const PollRequest& request, Duration timeout,
+                      bool (*condition)(const boost::json::value&),
+                      const std::function<void(const PollResult&)>& on_retry = {}) {
   PollResult result;
   const TimePoint start = Clock::now();
   for (;;) {
     const auto remaining = std::chrono::ceil<Duration>(start + timeout - Clock::now());
-    auto response = ask_daemon(target, path, std::clamp(remaining, kMinRequestTime, kAnswerLimit));
+    auto response = request(std::clamp(remaining, kMinRequestTime, kAnswerLimit));
     const Duration elapsed = std::chrono::duration_cast<Duration>(Clock::now() - start);
     result.seconds = std::chrono::duration<double>(elapsed).count();
     result.error.reset();
@@ -53,6 +64,7 @@ PollResult poll_until(const Target& target, const std::string& path, Duration ti
       if (!result.responded || result.error->status / 100 == 4) return result;
     }
     if (result.satisfied || elapsed + kPollInterval > timeout) return result;
+    if (on_retry) on_retry(result);
     std::this_thread::sleep_for(kPollInterval);
   }
 }
@@ -68,6 +80,65 @@ std::string describe_lagging_nodes(const api::Rollout& rollout) {
     reasons.push_back("and " + std::to_string(count - kMaxListedNodes) + " more");
   }
   return join(reasons, "; ");
+}
+
+/// Returns the words of the text without the numbers of ages such as "12 s", which always change.
+std::string without_ages(std::string_view text) {
+  std::vector<std::string_view> words;
+  for (const std::string_view word : split(text)) {
+    const std::string_view unit = trim(word, ",;:.)");
+    if (!words.empty() && (unit == "s" || unit == "min")) words.pop_back();
+    words.push_back(word);
+  }
+  return join(words, " ");
+}
+
+/// Prints why `muster wait` continues, unless the reason is `previous`. Updates `previous`.
+void print_wait_progress(const PollResult& result, std::string& previous) {
+  const auto rollout = api::from_json<api::Rollout>(result.response);
+  const std::string nodes = describe_lagging_nodes(rollout);
+  const std::string reason =
+      result.error ? result.error->line : rollout.why + (nodes.empty() ? "" : ": " + nodes);
+  std::string comparable = without_ages(reason);
+  if (comparable == previous) return;
+  previous = std::move(comparable);
+  std::fprintf(stderr, "waiting: %s\n", printable(reason).c_str());
+}
+
+std::string connections_path(std::span<const std::string> tasks) {
+  return "/v1/connections?task=" + escaped(join(tasks, ","));
+}
+
+void add_connections(api::Connections& sum, const api::Connections& part) {
+  sum.open += part.open;
+  sum.complete = sum.complete && part.complete;
+  sum.backends.insert(sum.backends.end(), part.backends.begin(), part.backends.end());
+  sum.receiving.insert(sum.receiving.end(), part.receiving.begin(), part.receiving.end());
+  for (const api::NodeConnections& node : part.nodes) {
+    const auto known = std::ranges::find(sum.nodes, node.address, &api::NodeConnections::address);
+    if (known == sum.nodes.end()) {
+      sum.nodes.push_back(node);
+      continue;
+    }
+    known->open += node.open;
+    if (known->why.empty()) known->why = node.why;
+  }
+}
+
+/// Sums up the connections of any number of tasks.
+Result<boost::json::value, AskError> ask_connections_in_batches(const Target& target,
+                                                                std::span<const std::string> tasks,
+                                                                Duration limit) {
+  api::Connections sum;
+  sum.complete = true;
+  while (!tasks.empty()) {
+    const std::size_t count = std::min(tasks.size(), kTasksPerRequest);
+    const auto response = ask_daemon(target, connections_path(tasks.first(count)), limit);
+    if (!response) return response.error();
+    add_connections(sum, api::from_json<api::Connections>(*response));
+    tasks = tasks.subspan(count);
+  }
+  return api::to_json(sum);
 }
 
 bool has_arrived(const boost::json::value& response) {
@@ -86,8 +157,14 @@ int wait(const Target& target, const WaitOptions& options) {
   if (options.instances) path += "&instances=" + std::to_string(*options.instances);
   if (options.since > 0) path += "&since=" + std::to_string(options.since);
   if (!options.framework.empty()) path += "&framework=" + escaped(options.framework);
-  const PollResult result =
-      poll_until(target, path, std::chrono::seconds{options.seconds}, has_arrived);
+  std::string last_reason;
+  const PollResult result = poll_until(
+      target, [&](Duration limit) { return ask_daemon(target, path, limit); },
+      std::chrono::seconds{options.seconds}, has_arrived,
+      [&](const PollResult& pending) {
+        // A script may parse both streams of a command with --json.
+        if (!target.json) print_wait_progress(pending, last_reason);
+      });
   if (result.error) return complain(result.error->line);
   if (target.json) print_json(result.response);
   const auto rollout = api::from_json<api::Rollout>(result.response);
@@ -108,9 +185,18 @@ int wait(const Target& target, const WaitOptions& options) {
 }
 
 int drained(const Target& target, const WaitOptions& options) {
+  std::vector<std::string> node_task_ids;
+  if (!options.node.empty()) {
+    const auto tasks = fetch_node_tasks(target, options.node);
+    if (!tasks) return complain(target, tasks.error());
+    for (const api::Task& task : *tasks) node_task_ids.push_back(task.id);
+  }
+  const auto request = [&](Duration limit) {
+    return options.node.empty() ? ask_daemon(target, connections_path(options.what), limit)
+                                : ask_connections_in_batches(target, node_task_ids, limit);
+  };
   const PollResult result =
-      poll_until(target, "/v1/connections?task=" + escaped(join(options.what, ",")),
-                 std::chrono::seconds{options.seconds}, has_drained);
+      poll_until(target, request, std::chrono::seconds{options.seconds}, has_drained);
   if (const auto& error = result.error) {
     return complain(error->status == kHttpNotFound ? error->said : error->line);
   }

@@ -35,15 +35,16 @@ _muster() {
     keys) options+=' --config --socket --force --ignore-offline --json'; [ "$COMP_CWORD" -gt 2 ] || options='list new public add use drop' ;;
     resolve) options+=' --address --server --json' ;;
     wait) options+=' --address --json --timeout --time --instances --since --framework' ;;
-    drained) options+=' --address --json --timeout --time' ;;
-    drain | undrain) options+=' --config --socket --framework --json' ;;
+    drained) options+=' --address --json --timeout --time --node' ;;
+    drain | undrain) options+=' --address --config --socket --framework --node --json' ;;
+    changes) options+=' --address --json --follow' ;;
     debug) options+=' --address --output --config' ;;
     top) options+=' --address --json --interval --count --rows' ;;
     policy) options+=' --address --json'; [ "$COMP_CWORD" -gt 2 ] || options+=' suggest' ;;
     trace) options+=' --address --json --from' ;;
     tasks) options+=' --address --json --node' ;;
     version) options+=' --json' ;;
-    apps | vips | vip | calls | compare | members | changes | edge | networks | records | connectivity) options+=' --address --json' ;;
+    apps | vips | vip | calls | compare | members | edge | networks | records | connectivity) options+=' --address --json' ;;
   esac
   if [[ $current != -* && $command == @(vip|vips|calls|trace|tasks|wait|changes|drain|undrain|drained) ]]; then
     local names=''

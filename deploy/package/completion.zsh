@@ -70,8 +70,9 @@ _muster() {
     status) _arguments $client '--wait[Wait until the node works]:duration:' '--ready[Base the exit status on readiness only]' ;;
     resolve) _arguments $client '--server[DNS server to query]:host and port:' '*:name and type:' ;;
     wait) _arguments $client $timeout '--instances[Required number of tasks]:number:' '--since[Earliest task creation time]:Unix time:' '--framework[Framework of the app]:name:' '1:app:' ;;
-    drained) _arguments $client $timeout '*:task ID:' ;;
-    drain|undrain) _arguments $config $json '--socket[Control socket of the daemon]:file:_files' '--framework[Framework name or ID]:framework:' '*:task ID:' ;;
+    drained) _arguments $client $timeout '--node[Host address or Mesos agent ID]:node:' '*:task ID:' ;;
+    changes) _arguments $client {-f,--follow}'[Keep printing new events]' '1:name:' ;;
+    drain|undrain) _arguments $config $client '--node[Host address or Mesos agent ID]:node:' '--socket[Control socket of the daemon]:file:_files' '--framework[Framework name or ID]:framework:' '*:task ID:' ;;
     debug) _arguments $address $config '--output[Output file]:file:_files' ;;
     top) _arguments $client '--interval[Refresh interval]:seconds:' '--count[Number of samples]:count:' '--rows[Number of VIPs to show]:rows:' ;;
     *) _arguments $client '--help[Show the help]' '*:name:' ;;

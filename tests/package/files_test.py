@@ -26,9 +26,14 @@ def run(*command):
 
 def keys_of_manual():
     table = (SOURCE / "docs/reference/configuration.md").read_text()
-    reference = run(MUSTER, "check-config", "--reference").stdout
-    check("configuration.md: its table is what check-config --reference prints", len(reference) > 1000 and reference in table)
-    return set(re.findall(r"^\| `([^`]+)` \|", reference, re.M))
+    reference = run(MUSTER, "check-config", "--reference", "--markdown").stdout
+    check("configuration.md: its table is what check-config --reference --markdown prints", len(reference) > 1000 and reference in table)
+    keys = set(re.findall(r"^\| `([^`]+)` \|", reference, re.M))
+    plain = run(MUSTER, "check-config", "--reference").stdout
+    check("check-config --reference: lists every key", set(re.findall(r"^\S+", plain, re.M)) == keys)
+    markup = re.findall(r"`|\]\(|\.md\b|^\|", plain, re.M)
+    check("check-config --reference: is plain text", not markup, markup)
+    return keys
 
 
 def keys_of_sample(text):

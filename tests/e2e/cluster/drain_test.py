@@ -81,6 +81,26 @@ def test_vip_command_shows_the_drain(cluster, drained_task):
     assert "undrain" in rows[0]["why"]
 
 
+def test_drain_of_nodes_warns_only_when_the_last_task_is_drained(cluster, task):
+    def drain_node(command, node):
+        done = cluster.muster(1, command, "--node", f"10.66.0.{node}", "--socket", SOCKET)
+        assert done.returncode == SUCCESS, done
+        assert [line.split(":")[0] for line in done.stdout.splitlines()] == [one["id"] for one in cluster.get(1, f"/v1/tasks?node=10.66.0.{node}")]
+        return done.stderr
+
+    try:
+        assert drain_node("drain", 3) == ""
+        cluster.wait_for_backends(2)
+        assert cluster.muster_json(1, "drained", "--node", "10.66.0.3", "--timeout", "60s")[0] == SUCCESS
+        assert drain_node("drain", 2) == ""
+        assert mentions(drain_node("drain", 1), "/web")
+        assert mentions(control(cluster, 1, "drain", task).stderr, "/web")
+    finally:
+        warnings = [drain_node("undrain", node) for node in cluster.nodes]
+    assert warnings == [""] * 3
+    cluster.wait_for_backends(3)
+
+
 def test_drain_survives_a_publisher_change_and_a_restart_until_undrain(cluster, drained_task):
     former = cluster.publisher()
     others = [node for node in cluster.nodes if node != former]
