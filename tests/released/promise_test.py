@@ -76,7 +76,8 @@ def help_pages(build):
 
 def defaults(build):
     """Returns the default of each configuration key, or "" if the reference describes the default in prose."""
-    reference = capture(build / "muster", "check-config", "--reference").stdout
+    command = (build / "muster", "check-config", "--reference")
+    reference = capture(*command, "--markdown").stdout or capture(*command).stdout  # releases up to 0.8.0 always print Markdown
     return {key: value if re.fullmatch("`[^`]*`", value) else "" for key, value in re.findall(r"^\| `([^`]+)` \| (.*?) \|", reference, re.M)}
 
 
