@@ -124,7 +124,7 @@ def test_system_with_old_libraries_gets_their_names_and_nothing_is_installed(sys
     system.offer("1.74")
     done = system.run(UNKNOWN)
     assert (done.returncode, system.installed()) == (1, set())
-    assert all(text in done.stderr for text in ("Linux Mint 22", "libboost1.81-dev", "MUSTER_SKIP_INSTALL=1")), done.stderr
+    assert all(text in done.stderr for text in ("Linux Mint 22", "libboost1.81-dev", "sudo MUSTER_SKIP_INSTALL=1")), done.stderr
 
 
 @pytest.mark.parametrize(("conflicting", "status"), [("mold", 0), ("cmake", 1)])
@@ -165,7 +165,7 @@ def test_system_without_apt_gets_the_upstream_names_and_can_skip_the_installatio
     done = system.run("ID=fedora\n")
     message = " ".join(done.stderr.split())
     assert done.returncode == 1 and len(done.stderr.splitlines()) < 10
-    assert all(text in message for text in ("Boost 1.81", "GCC 12", "nftables 1.0.6", "MUSTER_SKIP_INSTALL=1")), message
+    assert all(text in message for text in ("Boost 1.81", "GCC 12", "nftables 1.0.6", "sudo MUSTER_SKIP_INSTALL=1")), message
     assert system.run("ID=fedora\n", MUSTER_SKIP_INSTALL="1").returncode == 0
 
 
