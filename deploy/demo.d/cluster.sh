@@ -75,6 +75,8 @@ print_cluster_logs() {
     if is_server_running; then
       echo "demo: the end of node 1's log:"
       illustrate tail -n 8 <(dev logs 1 2>&1)
+    else
+      echo "demo: the cluster has stopped"
     fi
   } >&2
 }
@@ -96,7 +98,7 @@ print_cluster_hints() {
         curl localhost:61421/metrics
     muster-dev exec 2 --container -- curl -s $url
     muster-dev scale /web 1
-    muster-dev kill --app /web
+    muster-dev kill --app /search
     muster-dev master kill                         # stop the Mesos master; traffic continues
 END
 }

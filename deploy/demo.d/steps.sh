@@ -54,7 +54,8 @@ note_unexpected_failure() {  # note_unexpected_failure STATUS COMMAND
 }
 report_failure() {
   [ -e "$work/failure" ] || echo "the step was killed" >"$work/failure"
-  printf '\ndemo: FAILED: %s\ndemo: the failed step was "%s"\n' "$(cat "$work/failure")" "$(cat "$work/step")" >&2
+  echo 2>/dev/null  # if the step failed because the output is closed, this ends the demo with that cause
+  printf 'demo: FAILED: %s\ndemo: the failed step was "%s"\n' "$(cat "$work/failure")" "$(cat "$work/step")" >&2
   rm "$work/failure"
 }
 
@@ -72,7 +73,8 @@ run_steps() {
 
 end() {  # end STATUS [MESSAGE]
   has_reported_end=1
-  [ -z "${2:-}" ] || printf '\ndemo: %s\n' "$2" >&2
+  trap '' PIPE  # otherwise a closed standard error would call this function recursively
+  [ -z "${2:-}" ] || printf '\ndemo: %s\n' "$2" >&2 || true  # the terminal may be gone
   exit "$1"
 }
 wait_for_server() {  # wait_for_server MESSAGE
@@ -97,4 +99,5 @@ clean_up() {  # clean_up STATUS COMMAND
 trap 'clean_up $? "$BASH_COMMAND"' EXIT
 trap 'end 129 "The terminal has closed; stopping everything."' HUP
 trap 'end 130 "Interrupted; stopping everything."' INT
+trap 'end 141 "The output was closed; stopping everything."' PIPE
 trap 'end 143 "Terminated; stopping everything."' TERM

@@ -10,7 +10,7 @@ import urllib.request
 
 import pytest
 
-from testkit import DEV, LIMIT, require_programs, run, wait_until
+from testkit import DEV, LIMIT, require_programs, run, sh, wait_until
 from testkit.ordinary_user import AS_USER, create_clone, require_user_namespaces
 from testkit.programs import background
 
@@ -72,6 +72,25 @@ def test_failed_step_is_named_and_the_cluster_keeps_running(broken_overlay):
         assert re.search('FAILED: .*unreachable.*\n.*"Overlay network', output), output
         assert "web.marathon" in fetch(output, "v1/vips")
 
+        # The printed commands must also work after the whole tour, whose rollback gives the instances of /web new numbers.
+        setup = re.search("export PATH=.*", output)[0]
+        sh(f"{setup}; muster-dev exec 1 -- curl -sSf -X POST 'http://10.66.0.250:8080/v2/apps/web/restart?force=true'")
+        wait_until(lambda: not re.search(r"^/web +1 ", sh(f"{setup}; muster-dev ps"), re.M), "the first instance of /web is replaced")
+        for command in re.findall("^    (muster-dev (?:ps|scale|kill|master) .*)", output, re.M):
+            sh(f"{setup}; {command}")
+
+
+@pytest.mark.parametrize("stderr", [subprocess.PIPE, subprocess.STDOUT], ids=["stdout", "both"])
+def test_closed_output_is_not_reported_as_a_failed_step(clone, stderr):
+    with background(clone / "deploy/demo", cwd=clone, stdout=subprocess.PIPE, stderr=stderr, text=True) as demo:
+        assert any("Starting three nodes" in line for line in demo.stdout)
+        demo.stdout.close()
+        assert demo.wait(LIMIT) == 141
+        if demo.stderr:
+            errors = demo.stderr.read()
+            assert "output was closed" in errors and "FAILED" not in errors, errors
+    wait_until(lambda: run("pgrep", "-f", f"^{clone}/build").returncode == 1, "no program of the clone runs")
+
 
 def test_failed_step_fails_a_single_run(broken_overlay):
     done = run_once(broken_overlay)
@@ -87,7 +106,7 @@ def test_failed_build_is_named(clone):
 def test_cluster_that_cannot_start_is_replaced_by_the_recorded_state(clone):
     write_script(clone / "build/quick/muster-dev", "echo cannot mount; exit 1")
     with running_demo(clone) as output:
-        assert "FAILED" in output and "cannot mount" in output
+        assert "FAILED" in output and "cannot mount" in output and "--privileged" not in output
         assert "web.marathon" in fetch(output, "v1/vips")
 
 
