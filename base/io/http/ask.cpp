@@ -85,16 +85,25 @@ asio::awaitable<void> Asker::renew(const std::string& file, std::string& secret)
 asio::awaitable<Result<Asker::Answer, std::string>> Asker::ask(Url url,
                                                                std::vector<IpAddress> addresses,
                                                                HttpRequest request) {
+  auto asking = try_ask(std::move(url), std::move(addresses), std::move(request));
+  auto answer = co_await std::move(asking);
+  if (!answer) co_return answer.error().text;
+  co_return *std::move(answer);
+}
+
+asio::awaitable<Result<Asker::Answer, Failure>> Asker::try_ask(Url url,
+                                                               std::vector<IpAddress> addresses,
+                                                               HttpRequest request) {
   if (url.tls) {
     std::string error = co_await load_certificates();
-    if (!error.empty()) co_return error;
+    if (!error.empty()) co_return Failure{Failure::Cause::invalid_files, std::move(error)};
   }
   HttpSession session{control_, url, url.tls ? &certificates_.context() : nullptr};
   const auto connected = co_await session.connect(std::move(addresses), limits_.connect);
-  if (!connected) co_return sentence(url, "cannot connect: " + connected.error().message());
+  if (!connected) co_return explain(session.after(connected.error()), url, access_, advice_);
   metrics_.show_peer(session.peer_validity());
   const auto head = co_await session.ask(std::move(request), limits_.response);
-  if (!head) co_return sentence(url, "no response: " + head.error().message());
+  if (!head) co_return explain(session.after(head.error()), url, access_, advice_);
   co_return Answer{std::move(session), *head};
 }
 

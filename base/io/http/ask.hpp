@@ -54,11 +54,12 @@ class Asker {
   };
 
   Asker(boost::asio::any_io_executor control, boost::asio::thread_pool& workers,
-        const Access& access, Limits limits, AskMetrics& metrics)
+        const Access& access, Limits limits, AskMetrics& metrics, Advice advice = {})
       : control_{std::move(control)},
         workers_{workers},
         limits_{limits},
         metrics_{metrics},
+        advice_{std::move(advice)},
         access_{access},
         certificates_{{access.ca_file, access.cert_file, access.key_file}} {}
 
@@ -68,6 +69,12 @@ class Asker {
   /// Tries the addresses of `url` in turn. The error is one sentence that names what was asked.
   boost::asio::awaitable<Result<Answer, std::string>> ask(Url url, std::vector<IpAddress> addresses,
                                                           HttpRequest request);
+  /// Like ask(), for callers that distinguish the causes of a failure.
+  boost::asio::awaitable<Result<Answer, Failure>> try_ask(Url url, std::vector<IpAddress> addresses,
+                                                          HttpRequest request);
+
+  const Limits& limits() const noexcept { return limits_; }
+  const Certificates& certificates() const noexcept { return certificates_; }
 
  private:
   boost::asio::awaitable<void> renew(const std::string& file, std::string& secret);
@@ -77,6 +84,7 @@ class Asker {
   boost::asio::thread_pool& workers_;
   const Limits limits_;
   AskMetrics& metrics_;
+  const Advice advice_;
   Access access_;  // with the secrets read last
   Certificates certificates_;
 };

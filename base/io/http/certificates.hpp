@@ -24,6 +24,8 @@ class Certificates {
     std::string key;   // PEM of its key
   };
 
+  using Times = std::vector<std::filesystem::file_time_type>;
+
   explicit Certificates(Files files) : files_{std::move(files)} {}
 
   /// Reads the files if any is new since the last time; else does nothing. Reading the system's
@@ -35,10 +37,10 @@ class Certificates {
   boost::asio::ssl::context& context() { return *context_; }
   /// Of the client's certificate.
   const std::optional<Validity>& client() const noexcept { return client_; }
+  /// The modification times of the files that are loaded.
+  const Times& version() const noexcept { return read_; }
 
  private:
-  using Times = std::vector<std::filesystem::file_time_type>;
-
   Times times() const;
 
   const Files files_;

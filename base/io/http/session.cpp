@@ -5,7 +5,6 @@
 #include <utility>
 
 #include <boost/asio/ip/tcp.hpp>
-#include <boost/asio/ssl/host_name_verification.hpp>
 #include <boost/asio/ssl/stream.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
@@ -92,19 +91,14 @@ class HttpSession::Impl {
     auto socket = co_await std::move(connecting);
     if (!socket) co_return socket.error();
     lowest().socket() = std::move(*socket);
+    is_connected_ = true;
     lowest().expires_after(limit);
     ErrorCode ignored;
     lowest().socket().set_option(asio::ip::tcp::no_delay{true}, ignored);
     lowest().socket().set_option(asio::socket_base::keep_alive{true}, ignored);
     if (!tls_) co_return Result<void>{};
     tls_->set_verify_mode(asio::ssl::verify_peer);
-    tls_->set_verify_callback(asio::ssl::host_name_verification{url_.host});
-    // RFC 6066 §3: names only, no addresses.
-    if (!IpAddress::parse(url_.host) &&
-        SSL_ctrl(tls_->native_handle(), SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name,
-                 url_.host.data()) != 1) {
-      co_return ErrorCode{asio::error::invalid_argument};
-    }
+    if (!set_expected_host()) co_return ErrorCode{asio::error::invalid_argument};
     const auto [shaken] = co_await tls_->async_handshake(asio::ssl::stream_base::client, kToken);
     if (shaken) co_return shaken;
     co_return Result<void>{};
@@ -119,6 +113,12 @@ class HttpSession::Impl {
     lowest().expires_after(limit);
     return gzip_ ? read_gzip(into) : read_raw(into);
   }
+
+  FailedConnection after(const ErrorCode& error) {
+    return {error, is_connected_, tls_ ? tls_->native_handle() : nullptr};
+  }
+
+  const Url& url() const { return url_; }
 
   std::optional<Validity> peer_validity() {
     if (!tls_) return std::nullopt;
@@ -137,6 +137,19 @@ class HttpSession::Impl {
   }
 
  private:
+  /// OpenSSL checks the host itself, so that the verification result names a mismatch.
+  bool set_expected_host() {
+    SSL* const ssl = tls_->native_handle();
+    X509_VERIFY_PARAM* const expected = SSL_get0_param(ssl);
+    if (IpAddress::parse(url_.host)) {  // RFC 6066 §3: an address is not sent as the server name
+      return X509_VERIFY_PARAM_set1_ip_asc(expected, url_.host.c_str()) == 1;
+    }
+    return !url_.host.empty() &&
+           X509_VERIFY_PARAM_set1_host(expected, url_.host.data(), url_.host.size()) == 1 &&
+           SSL_ctrl(ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name,
+                    url_.host.data()) == 1;
+  }
+
   asio::awaitable<Result<std::size_t>> read_raw(std::span<char> into) {
     return tls_ ? read_on(*tls_, into) : read_on(*plain_, into);
   }
@@ -193,6 +206,7 @@ class HttpSession::Impl {
   }
 
   Url url_;
+  bool is_connected_ = false;
   std::optional<beast::tcp_stream> plain_;  // one of the two
   std::optional<Tls> tls_;
   beast::flat_buffer buffer_;
@@ -215,6 +229,12 @@ asio::awaitable<Result<HttpHead>> HttpSession::ask(HttpRequest request, Duration
 }
 asio::awaitable<Result<std::size_t>> HttpSession::read_some(std::span<char> into, Duration limit) {
   return impl_->read_some(into, limit);
+}
+FailedConnection HttpSession::after(const ErrorCode& error) const {
+  return impl_->after(error);
+}
+const Url& HttpSession::url() const {
+  return impl_->url();
 }
 std::optional<Endpoint> HttpSession::peer() const {
   return impl_->peer();

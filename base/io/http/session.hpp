@@ -12,6 +12,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/io/http/certificates.hpp"
+#include "base/io/http/failure.hpp"
 #include "base/io/http/url.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
@@ -54,6 +55,9 @@ class HttpSession {
   /// that ends before that is an error. A gzip body is decoded, and is errc::bad_message if
   /// invalid.
   boost::asio::awaitable<Result<std::size_t>> read_some(std::span<char> into, Duration limit);
+  /// Returns the state after an error of connect() or ask(). It is valid while the session exists.
+  FailedConnection after(const ErrorCode& error) const;
+  const Url& url() const;
   /// The server's end of the connection.
   std::optional<Endpoint> peer() const;
   /// Of the server's certificate; nothing without TLS.
