@@ -116,7 +116,8 @@ struct Config {
     std::vector<std::string> masters_text;  // `masters` as written, for the Mesos-DNS API
     std::string observer = "auto";          // or "yes", "no": whether it may connect to the master
     bool source_is_agent = false;           // the node polls the local Mesos agent for its tasks
-    std::optional<http::Url> agent;         // empty: node.agent over HTTP
+    std::optional<http::Url> agent;         // empty: node.agent
+    bool agent_prefers_tls = false;         // `agent` is empty, but it has TLS files
     http::Access agent_access;              // the `agent_*` keys
     bool has_masters() const { return !masters.empty() || zookeeper.has_value(); }
   };

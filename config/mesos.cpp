@@ -5,6 +5,10 @@
 namespace muster::config {
 namespace {
 
+bool has_tls_files(const http::Access& access) {
+  return !access.ca_file.empty() || !access.cert_file.empty();
+}
+
 Verdict read_zookeeper_url(Section& mesos, const std::string& text, Config::Mesos& out) {
   auto url = mesos::ZkUrl::parse(text);
   if (!url && text.starts_with("zk://")) return url.error();
@@ -31,8 +35,10 @@ Verdict read_master_url(Section& mesos, const std::string& text, Config::Mesos& 
 
 void read_mesos_agent(Section& mesos, Config::Mesos& out) {
   std::string text;
-  mesos.text("agent", text,
-             {"URL of the local Mesos agent, for `source = \"agent\"`", "`node.agent` over HTTP"});
+  mesos.text(
+      "agent", text,
+      {"URL of the local Mesos agent, for `source = \"agent\"` and the check of its CNI options",
+       "`node.agent`; HTTPS if an `agent_*` TLS file is set"});
   if (text.find('@') != std::string::npos) {
     mesos.fail(
         "agent",
@@ -48,6 +54,7 @@ void read_mesos_agent(Section& mesos, Config::Mesos& out) {
       mesos, "agent_",
       {.server = "the Mesos agent", .username_note = "; master credentials are never reused"},
       out.agent_access);
+  out.agent_prefers_tls = !out.agent && has_tls_files(out.agent_access);
 }
 
 }  // namespace
@@ -94,13 +101,16 @@ void read_mesos(Section mesos, Config::Mesos& out) {
       mesos.file("zk_auth_file", File::Kind::secret,
                  {"File with `user:password` for ZooKeeper digest authentication", "none"});
   mesos.boolean("https", out.zookeeper_https,
-                {"Connect to masters found through ZooKeeper over HTTPS, by host name"});
+                {"Connect to masters found through ZooKeeper over HTTPS, by host name. If "
+                 "this key is unset and `ca_file` or `cert_file` is set, muster uses HTTPS unless "
+                 "a master has no TLS"});
   read_credentials(mesos, "",
                    {.server = "the masters",
                     .token = "Token file, instead of Basic authentication. Sent as `Bearer`, or "
                              "unchanged if it starts with `token=` (DC/OS)",
                     .ca_note = ". Verification cannot be disabled"},
                    out.access);
+  out.prefers_tls = out.zookeeper && !mesos.has("https") && has_tls_files(out.access);
   std::string source = "master";
   mesos.choice("source", {"master", "agent"}, source,
                {"Source of this node's tasks: `\"master\"`, or `\"agent\"` to poll the local Mesos "

@@ -3,6 +3,7 @@
 #include <random>
 #include <spdlog/spdlog.h>
 #include <string>
+#include <sys/utsname.h>
 #include <utility>
 
 #include "config/secrets.hpp"
@@ -16,6 +17,11 @@ namespace {
 /// Each node has its own seed, so that nodes that lost the same server do not retry in step.
 std::uint64_t jitter_seed() {
   return std::random_device{}();
+}
+
+std::string own_host_name() {
+  utsname names{};
+  return ::uname(&names) == 0 ? names.nodename : "";
 }
 
 bool is_this_node(const std::string& host, const Config::Node& node) {
@@ -107,6 +113,8 @@ mesos::AgentPollerOptions agent_options(const Config& config) {
                        : http::Url{false, address->to_string(), *Port::from(node.agent_port())},
           .at = address,
           .access = with_secrets(config.mesos.agent_access, "mesos.agent_"),
+          .prefers_tls = config.mesos.agent_prefers_tls,
+          .host_name = own_host_name(),
           .seed = jitter_seed()};
 }
 

@@ -10,10 +10,10 @@ muster_library(mesos::core
   DEPENDS muster::base::json)
 
 muster_library(mesos::io
-  HEADERS io/agent_poller.hpp io/http.hpp io/observer.hpp io/observer_impl.hpp io/observer_metrics.hpp
+  HEADERS io/agent_poller.hpp io/certificate_check.hpp io/http.hpp io/observer.hpp io/observer_impl.hpp io/observer_metrics.hpp
     io/leader_prober.hpp io/master_client.hpp io/master_directory.hpp io/master_queries.hpp
     io/record_queue.hpp io/redirect.hpp io/zk_detector.hpp
-  SOURCES io/agent_poller.cpp io/observer.cpp
+  SOURCES io/agent_poller.cpp io/certificate_check.cpp io/observer.cpp
     io/leader_prober.cpp io/master_client.cpp io/master_directory.cpp io/master_queries.cpp
     io/observer_metrics.cpp io/redirect.cpp io/zk_detector.cpp
   DEPENDS muster::mesos::core muster::base::http muster::metrics::instruments)

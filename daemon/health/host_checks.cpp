@@ -52,8 +52,8 @@ asio::awaitable<void> HostChecks::run_check(
   if (!is_periodic) co_await wait_for_turn(self, TimePoint::max(), TimePoint{});
   for (;;) {
     co_await leave_if_cancelled();
+    CheckRun run{thread_, self.needs_refresh};
     self.has_event = self.needs_refresh = false;
-    CheckRun run{thread_};
     const TimePoint began = Clock::now();
     self.latest_start = began;
     if (check) {

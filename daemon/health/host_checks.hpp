@@ -42,7 +42,11 @@ struct CheckSchedule {
 /// One run of a check. It adds up the CPU time of the run's work.
 class CheckRun {
  public:
-  explicit CheckRun(boost::asio::thread_pool& thread) : thread_{thread} {}
+  explicit CheckRun(boost::asio::thread_pool& thread, bool is_for_gate = false)
+      : thread_{thread}, is_for_gate_{is_for_gate} {}
+
+  /// Returns true if `muster status --wait` has requested this run.
+  bool is_for_gate() const noexcept { return is_for_gate_; }
 
   /// Runs `work` on the thread that all checks share. It must own everything that it uses.
   template <class R, class Work>
@@ -77,6 +81,7 @@ class CheckRun {
   friend class HostChecks;
 
   boost::asio::thread_pool& thread_;
+  bool is_for_gate_;
   std::chrono::nanoseconds cpu_time_{};
   std::optional<Duration> next_pause_;
   bool failed_ = false;

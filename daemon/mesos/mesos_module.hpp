@@ -42,6 +42,8 @@ class MesosModule final : public Module {
   std::vector<mesos::LabelErrors::Error> label_errors(const TaskId& task) const;
 
  private:
+  bool may_observe() const;
+  asio::awaitable<void> check_master_certificates(CheckRun& run);
   void check_agent_silence();
   std::vector<std::string> stopped_reporters() const;
 
@@ -50,6 +52,7 @@ class MesosModule final : public Module {
   GossipModule& gossip_;
   std::unique_ptr<mesos::Observer> observer_;  // null if no masters are configured
   std::unique_ptr<mesos::AgentPoller> agent_;  // null unless `source = "agent"`
+  TimePoint certificates_checked_{};
 };
 
 }  // namespace muster::daemon

@@ -12,6 +12,7 @@
 #include "base/exponential_delay.hpp"
 #include "base/io/either.hpp"
 #include "base/io/http/ask.hpp"
+#include "base/io/http/tls_fallback.hpp"
 #include "base/io/resolver.hpp"
 #include "base/io/worker.hpp"
 #include "base/rng.hpp"
@@ -78,6 +79,11 @@ class Metrics : public AskMetrics {
 
 }  // namespace
 
+Advice agent_advice() {
+  return {"mesos.agent_", "set mesos.agent to an https:// URL",
+          "set mesos.agent to an https:// URL with a name from the certificate"};
+}
+
 class AgentPoller::Impl {
  public:
   Impl(asio::any_io_executor control, asio::thread_pool& workers, AgentPollerOptions options,
@@ -88,11 +94,9 @@ class AgentPoller::Impl {
         on_observation_{std::move(on_observation)},
         metrics_{registry},
         resolver_{control_},
-        asker_{control_,
-               workers_,
-               options_.access,
-               {options_.connect_timeout, options_.response_timeout},
-               metrics_},
+        asker_{control_,        workers_,
+               options_.access, {options_.connect_timeout, options_.response_timeout},
+               metrics_,        agent_advice()},
         rng_{options_.seed},
         gap_{options_.changing, options_.idle} {
     const std::string url = to_string(options_.agent);
@@ -133,6 +137,8 @@ class AgentPoller::Impl {
   LabelErrors label_errors_;
   Resolver resolver_;
   Asker asker_;
+  TlsFallback fallback_{asker_};
+  MasterUrl url_ = options_.agent;  // with the scheme of the last response
   Rng rng_;
   Status status_;
   bool operator_api_ = false;  // what worked last
@@ -200,15 +206,15 @@ asio::awaitable<AgentPoller::Impl::Outcome> AgentPoller::Impl::poll() {
 AgentPoller::Impl::Outcome AgentPoller::Impl::hear(Parsed parsed) {
   if (parsed.unchanged) return {};
   if (!parsed.snapshot) {
-    return {.error = to_string(options_.agent) + ": the response is " +
+    return {.error = to_string(url_) + ": the response is " +
                      std::string{to_string(parsed.snapshot.error())}};
   }
   AgentSnapshot& snapshot = *parsed.snapshot;
   metrics_.count(snapshot.problems);
   label_errors_.add(snapshot.problems);
-  if (snapshot.blind) return {.error = sentence(options_.agent, std::string{kBlind})};
+  if (snapshot.blind) return {.error = sentence(url_, std::string{kBlind})};
   if (snapshot.observation.agents.empty()) {
-    return {.error = to_string(options_.agent) +
+    return {.error = to_string(url_) +
                      ": the Mesos agent has no ID because it has not registered with a master yet"};
   }
   last_ = parsed.fingerprint;
@@ -260,8 +266,8 @@ asio::awaitable<AgentPoller::Impl::Asked> AgentPoller::Impl::ask_operator_api(An
 asio::awaitable<AgentPoller::Impl::Asked> AgentPoller::Impl::ask(HttpRequest request,
                                                                  std::string& body) {
   const MasterUrl& url = options_.agent;
-  const auto failed = [&url](unsigned status, const std::string& what) {
-    return Asked{status, sentence(url, what)};
+  const auto failed = [this](unsigned status, const std::string& what) {
+    return Asked{status, sentence(url_, what)};
   };
   auto addresses = co_await resolver_.resolve(url.host, options_.connect_timeout);
   if (!addresses) {
@@ -269,9 +275,15 @@ asio::awaitable<AgentPoller::Impl::Asked> AgentPoller::Impl::ask(HttpRequest req
   }
   request.authorization = co_await asker_.authorization();
   const bool has_credentials = !request.authorization.empty();
-  auto asking = asker_.ask(url, std::move(*addresses), std::move(request));
+  auto asking =
+      options_.prefers_tls
+          ? fallback_.ask({{true, url.host, url.port}, url, *addresses, options_.host_name},
+                          std::move(request))
+          : asker_.try_ask(url, *addresses, std::move(request));
   auto answer = co_await std::move(asking);
-  if (!answer) co_return Asked{0, answer.error()};
+  status_.fell_back_to_http = fallback_.is_plain(url);
+  if (!answer) co_return Asked{0, answer.error().text};
+  url_ = answer->session.url();
   const HttpHead& head = answer->head;
   if (head.status == 200) {
     body.clear();

@@ -12,6 +12,7 @@
 #include <boost/asio/awaitable.hpp>
 
 #include "base/endpoint.hpp"
+#include "base/io/http/failure.hpp"
 #include "base/io/http/validity.hpp"
 #include "base/observation.hpp"
 #include "base/time.hpp"
@@ -31,7 +32,9 @@ struct AgentPollerOptions {
   MasterUrl agent;                // where the agent's API is
   std::optional<IpAddress> at{};  // the agent's address, should it not tell it itself
   Access access{};
-  std::uint64_t seed = 1;  // for jitter
+  bool prefers_tls = false;  // `agent` has no configured scheme; see TlsFallback
+  std::string host_name{};   // of this node; with `prefers_tls`, the certificate may have it
+  std::uint64_t seed = 1;    // for jitter
 
   // Rarely anybody's business; tests shorten them.
   Duration changing{250};  // between two questions, while answers differ
@@ -41,6 +44,9 @@ struct AgentPollerOptions {
   Duration response_timeout{30'000};
   std::size_t max_response_bytes = std::size_t{64} << 20;
 };
+
+/// Returns the settings that errors about the Mesos agent recommend.
+Advice agent_advice();
 
 /// Asks one Mesos agent, again and again, what runs on it, and says what has changed: each
 /// Observation is a complete snapshot of that agent, and of nothing else.
@@ -75,6 +81,7 @@ class AgentPoller {
     TimePoint last_answer{};
     TimePoint last_change{};
     std::uint64_t tasks = 0;
+    bool fell_back_to_http = false;  // see AgentPollerOptions::prefers_tls
   };
   const Status& status() const;
   /// See AskMetrics.

@@ -103,7 +103,7 @@ asio::awaitable<void> LeaderProber::run(std::optional<Termination>& termination)
   }
 }
 
-/// The session reports invalid files, because it loads the same ones.
+/// CertificateCheck reports invalid files.
 asio::awaitable<void> LeaderProber::load_certificates() {
   auto load = [this] { return certificates_.load().empty(); };
   auto loading = on_worker<bool>(context_.workers, std::move(load));
@@ -113,7 +113,7 @@ asio::awaitable<void> LeaderProber::load_certificates() {
 
 asio::awaitable<ProbeRound> LeaderProber::run_round(Session session) {
   std::vector<MasterUrl> listed;
-  if (session.monitor.is_suspect()) listed = context_.targets.list();
+  if (session.monitor.is_suspect()) listed = context_.directory.targets().list();
   if (session.server.url.tls || std::ranges::any_of(listed, &MasterUrl::tls)) {
     co_await load_certificates();
   }
@@ -139,6 +139,11 @@ asio::awaitable<void> LeaderProber::probe_listed(MasterUrl url, const Session& s
   if (!addresses) co_return;
   if (url.port == session.server.url.port && session.server.addresses.size() == 1) {
     std::erase(*addresses, session.server.addresses.front());
+  }
+  if (context_.options.prefers_tls && session.server.url.tls) {
+    // The other masters probably have the same kind of certificate as the observed one.
+    url.tls = true;
+    if (!IpAddress::parse(session.server.url.host)) url = context_.directory.tls_url(url);
   }
   results.resize(std::min(addresses->size(), kMaxProbedAddresses));
   std::vector<asio::awaitable<void>> probes;
@@ -173,7 +178,13 @@ asio::awaitable<void> LeaderProber::probe(Server server, Probe& result) {
   auto connecting =
       connection.connect(std::move(server.addresses), context_.options.probe_interval);
   const auto connected = co_await std::move(connecting);
-  if (!connected) co_return;
+  if (!connected) {
+    // A failed certificate rotation must not make a working subscription look stalled.
+    if (cause_of(connection.after(connected.error())) == Failure::Cause::tls_rejected) {
+      result.outcome = Probe::Outcome::responded;
+    }
+    co_return;
+  }
   result.outcome = Probe::Outcome::timeout;
   HttpRequest request;
   request.target = "/redirect";

@@ -11,8 +11,8 @@
 #include "base/io/http/certificates.hpp"
 #include "base/io/resolver.hpp"
 #include "mesos/core/leader_monitor.hpp"
+#include "mesos/io/master_directory.hpp"
 #include "mesos/io/observer.hpp"
-#include "mesos/io/redirect.hpp"
 
 namespace muster::mesos {
 
@@ -24,7 +24,7 @@ class LeaderProber {
     const ObserverOptions& options;
     boost::asio::thread_pool& workers;
     Resolver& resolver;
-    const Targets& targets;
+    const MasterDirectory& directory;
     /// Receives why the state is probably stale, or an empty string when it no longer is.
     std::function<void(const std::string&)> on_stall;
   };

@@ -120,6 +120,15 @@ void MasterDirectory::use_masters(const std::vector<MasterInfo>& masters) {
   context_.on_list(has_new_leader);
 }
 
+MasterUrl MasterDirectory::tls_url(MasterUrl url) const {
+  url.tls = true;
+  if (const auto address = IpAddress::parse(url.host)) {
+    const auto name = hostnames_.find({*address, url.port});
+    if (name != hostnames_.end()) url.host = name->second;
+  }
+  return url;
+}
+
 void MasterDirectory::record_addresses(const std::string& host,
                                        const std::vector<IpAddress>& addresses) {
   addresses_.insert_or_assign(host, addresses);

@@ -61,9 +61,14 @@ class MasterDirectory {
   void set_saved_masters(std::vector<MasterInfo> masters, Observer::OnMasters on_change);
 
   Targets& targets() noexcept { return targets_; }
+  const Targets& targets() const noexcept { return targets_; }
   bool zookeeper_knows_leader() const { return is_connected_ && zookeeper_has_leader_; }
   /// Returns once a master is known. The caller sets the time limit.
   boost::asio::awaitable<void> wait_for_masters();
+
+  /// Returns the https:// URL of a master that is listed for plain HTTP. It has the master's host
+  /// name if ZooKeeper has reported one, because certificates have names.
+  MasterUrl tls_url(MasterUrl url) const;
 
   void record_addresses(const std::string& host, const std::vector<IpAddress>& addresses);
   /// Resolves the configured host names. A failure keeps a name's previous addresses.

@@ -17,6 +17,7 @@ struct Target {
   MasterUrl url;
   bool configured = false;  // it is in the list
   bool trusted = false;     // it may see the credentials: in the list, or named by one that is
+  std::optional<IpAddress> address = {};  // if set, the host in `url` is not resolved
   friend auto operator<=>(const Target&, const Target&) = default;
 };
 

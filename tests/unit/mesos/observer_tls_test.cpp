@@ -7,54 +7,11 @@
 #include "cluster_text.hpp"
 #include "observer_fixture.hpp"
 #include "scripted_zookeeper.hpp"
-#include "tests/support/test_certificates.hpp"
-#include "tests/support/test_folder.hpp"
+#include "tls_fixture.hpp"
 
 using namespace muster;
 using namespace muster::mesos;
 using namespace muster::mesos::testing;
-using muster::testing::TestCertificate;
-using muster::testing::TestFolder;
-namespace ssl = boost::asio::ssl;
-
-namespace {
-
-Reply streaming() {
-  return {{stream_head(),
-           chunk(record(subscribed(get_state("", agent_v1("S0", "slave(1)@10.0.0.1:5051"), ""))))},
-          true};
-}
-
-bool contains(const std::string& text, std::string_view part) {
-  return text.find(part) != std::string::npos;
-}
-
-/// What a cluster with an authority of its own has.
-struct Authority {
-  TestFolder folder;
-  TestCertificate root = TestCertificate::make("root", nullptr, "");
-  TestCertificate client = TestCertificate::make("muster", &root, "", 7200);
-  ssl::context server{ssl::context::tls_server};
-  std::string ca_file = folder.put("ca.pem", root.certificate_pem());
-  std::string cert_file = folder.put("client.pem", client.certificate_pem());
-  std::string key_file = folder.put("client.key", client.key_pem());
-
-  explicit Authority(const std::string& names = "IP:127.0.0.1", long valid_seconds = 3600) {
-    serve(TestCertificate::make("master", &root, names, valid_seconds));
-  }
-  void serve(const TestCertificate& with) {
-    const std::string chain = with.certificate_pem();
-    server.use_certificate_chain({chain.data(), chain.size()});
-    const std::string key = with.key_pem();
-    server.use_private_key({key.data(), key.size()}, ssl::context::pem);
-  }
-  void want_client_certificates() {
-    server.set_verify_mode(ssl::verify_peer | ssl::verify_fail_if_no_peer_cert);
-    server.load_verify_file(ca_file);
-  }
-};
-
-}  // namespace
 
 TEST_SUITE_BEGIN("mesos/io/observer TLS");
 
@@ -67,10 +24,11 @@ TEST_CASE("a master without a good certificate is not asked, and gets no credent
     const char* error;
   };
   const Row rows[] = {
-      {"another host's", "IP:127.0.0.2,DNS:localhost", 3600, true, "verify failed"},
-      {"nobody's", "", 3600, true, "verify failed"},
-      {"one that has ended", "IP:127.0.0.1", -60, true, "verify failed"},
-      {"one of an authority that is not ours", "IP:127.0.0.1", 3600, false, "cannot connect"},
+      {"another host's", "IP:127.0.0.2,DNS:localhost", 3600, true, "not valid for 127.0.0.1"},
+      {"nobody's", "", 3600, true, "certificate verify failed: IP address mismatch"},
+      {"one that has ended", "IP:127.0.0.1", -60, true, "certificate has expired"},
+      {"one of an authority that is not ours", "IP:127.0.0.1", 3600, false,
+       "mesos.ca_file must contain"},
   };
   for (const Row& row : rows) {
     CAPTURE(row.what);
@@ -79,10 +37,10 @@ TEST_CASE("a master without a good certificate is not asked, and gets no credent
     Observed observed{1, &authority.server};
     observed.options.access.ca_file = row.own_ca ? authority.ca_file : other.ca_file;
     observed.options.access.bearer_token = "t0ken";
-    observed.master().script = {streaming()};
+    observed.master().script = {empty_stream()};
     observed.start();
     REQUIRE(observed.until(
-        [&] { return contains(observed.observer->status().last_error, row.error); }));
+        [&] { return has_text(observed.observer->status().last_error, row.error); }));
     CHECK(observed.master().requests.empty());
     CHECK(observed.seen.empty());
   }
@@ -113,7 +71,7 @@ TEST_CASE("files that are no certificates are said, and no connection is made") 
     error = "key_file";
   }
   observed.start();
-  REQUIRE(observed.until([&] { return contains(observed.observer->status().last_error, error); }));
+  REQUIRE(observed.until([&] { return has_text(observed.observer->status().last_error, error); }));
   CHECK(observed.master().sni.empty());
 }
 
@@ -122,15 +80,15 @@ TEST_CASE("a private authority's master is asked by https, and when it ends is a
   Observed observed{1, &authority.server};
   observed.options.access.ca_file = authority.ca_file;
   observed.options.access.bearer_token = "t0ken";
-  observed.master().script = {streaming()};
+  observed.master().script = {empty_stream()};
   observed.start();
   REQUIRE(observed.until([&] { return !observed.seen.empty(); }));
-  CHECK(contains(observed.master().requests.at(0), "Authorization: Bearer t0ken\r\n"));
+  CHECK(has_text(observed.master().requests.at(0), "Authorization: Bearer t0ken\r\n"));
   CHECK(observed.master().sni.at(0).empty());  // RFC 6066 §3: an address is no server name
   CHECK(observed.master().shown.empty());
   const std::string metrics = observed.metrics();
   const std::string series = "expiry_timestamp_seconds{certificate=\"master\"} ";
-  REQUIRE(contains(metrics, series));
+  REQUIRE(has_text(metrics, series));
   const double ends = std::stod(metrics.substr(metrics.find(series) + series.size()));
   const auto now =
       std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch());
@@ -139,8 +97,8 @@ TEST_CASE("a private authority's master is asked by https, and when it ends is a
   const http::Validity& its = observed.observer->certificates().at("master");
   CHECK(static_cast<double>(its.ends) == ends);
   CHECK(static_cast<double>(its.begins) <= now.count());
-  CHECK_FALSE(contains(metrics, "certificate=\"client\""));
-  CHECK_FALSE(contains(metrics, "t0ken"));
+  CHECK_FALSE(has_text(metrics, "certificate=\"client\""));
+  CHECK_FALSE(has_text(metrics, "t0ken"));
 }
 
 TEST_CASE("a name is sent as server name and checked") {
@@ -149,10 +107,46 @@ TEST_CASE("a name is sent as server name and checked") {
   observed.options.access.ca_file = authority.ca_file;
   observed.options.masters = {
       *MasterUrl::parse("https://localhost:" + std::to_string(observed.master().port()))};
-  observed.master().script = {streaming()};
+  observed.master().script = {empty_stream()};
   observed.start();
   REQUIRE(observed.until([&] { return !observed.seen.empty(); }));
   CHECK(observed.master().sni.at(0) == "localhost");
+}
+
+TEST_CASE("a TLS error names the setting that causes it") {
+  Authority authority{"DNS:other.example,IP:127.0.0.1"};
+  Observed observed{1, &authority.server};
+  observed.options.access.ca_file = authority.ca_file;
+  const std::string port = std::to_string(observed.master().port());
+  std::string expected;
+  SUBCASE("no CA") {
+    observed.options.access.ca_file.clear();
+    expected = "set mesos.ca_file";
+  }
+  SUBCASE("another name") {
+    observed.options.masters = {*MasterUrl::parse("https://localhost:" + port)};
+    expected = "not valid for localhost";
+  }
+  SUBCASE("plain HTTP") {
+    observed.options.masters = {*MasterUrl::parse("http://127.0.0.1:" + port)};
+    expected = "https:// in mesos.masters";
+  }
+  SUBCASE("no client certificate with TLS 1.2") {
+    authority.want_client_certificates();
+    authority.server.set_options(ssl::context::no_tlsv1_3);
+    expected = "set mesos.cert_file";
+  }
+  SUBCASE("a connection that closes after the handshake") {
+    observed.options.access.cert_file = authority.cert_file;
+    observed.options.access.key_file = authority.key_file;
+    expected = "names this node";
+  }
+  observed.start();
+  const std::string& error = observed.observer->status().last_error;
+  REQUIRE(observed.until([&] { return !error.empty(); }));
+  CAPTURE(error);
+  CHECK(has_text(error, expected));
+  CHECK_FALSE(has_text(error, ": cannot connect: "));
 }
 
 TEST_CASE("a master that wants a certificate gets ours") {
@@ -160,18 +154,19 @@ TEST_CASE("a master that wants a certificate gets ours") {
   authority.want_client_certificates();
   Observed observed{1, &authority.server};
   observed.options.access.ca_file = authority.ca_file;
-  observed.master().script = {streaming()};
+  observed.master().script = {empty_stream()};
   SUBCASE("where we have one") {
     observed.options.access.cert_file = authority.cert_file;
     observed.options.access.key_file = authority.key_file;
     observed.start();
     REQUIRE(observed.until([&] { return !observed.seen.empty(); }));
     CHECK(observed.master().shown == "/CN=muster");
-    CHECK(contains(observed.metrics(), "certificate=\"client\""));
+    CHECK(has_text(observed.metrics(), "certificate=\"client\""));
   }
   SUBCASE("and where we have none it refuses us") {
     observed.start();
     REQUIRE(observed.until([&] { return !observed.observer->status().last_error.empty(); }));
+    CHECK(has_text(observed.observer->status().last_error, "set mesos.cert_file"));
     CHECK(observed.seen.empty());
   }
 }
@@ -183,7 +178,7 @@ TEST_CASE("a renewed certificate is shown with the next connection") {
   observed.options.access.ca_file = authority.ca_file;
   observed.options.access.cert_file = authority.cert_file;
   observed.options.access.key_file = authority.key_file;
-  observed.master().script = {streaming()};
+  observed.master().script = {empty_stream()};
   observed.start();
   REQUIRE(observed.until([&] { return observed.seen.size() == 1; }));
   const auto next = TestCertificate::make("muster-renewed", &authority.root, "");
@@ -211,7 +206,7 @@ TEST_CASE("https is not left for http, wherever a master sends us") {
       {{answer("307 Temporary Redirect", "Location: " + plain.url() + "\r\n", "")}, false}};
   observed.start();
   REQUIRE(
-      observed.until([&] { return contains(observed.observer->status().last_error, "redirect"); }));
+      observed.until([&] { return has_text(observed.observer->status().last_error, "redirect"); }));
   CHECK(plain.requests.empty());
 }
 
