@@ -125,9 +125,6 @@ void check_consistency(const Config& config, std::string_view file) {
   if (!mesos.has_masters() && !others_observe) {
     fail("mesos.masters: expected at least one URL like \"http://10.0.0.1:5050\"");
   }
-  if ((mesos.agent || has_credentials(mesos.agent_access)) && !mesos.source_is_agent) {
-    fail("mesos: agent and agent_* require source = \"agent\"");
-  }
   check_listeners(config, file);
 }
 

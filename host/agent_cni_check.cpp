@@ -11,6 +11,8 @@
 #include <prometheus/registry.h>
 
 #include "base/io/http/ask.hpp"
+#include "base/io/http/redirect.hpp"
+#include "base/io/http/tls_fallback.hpp"
 #include "base/io/resolver.hpp"
 #include "base/io/state_file.hpp"
 #include "base/io/worker.hpp"
@@ -115,39 +117,59 @@ std::optional<AgentCniProblems> check_agent_flags(const std::string& body,
   return problems;
 }
 
-asio::awaitable<std::optional<AgentCniProblems>> query_agent_flags(
-    std::optional<mesos::AgentPollerOptions> options, std::vector<ContainerNetwork> networks,
-    asio::thread_pool* workers) {
-  if (!options) co_return std::nullopt;
+asio::awaitable<AgentCniResult> query_agent_flags(std::optional<mesos::AgentPollerOptions> options,
+                                                  std::vector<ContainerNetwork> networks,
+                                                  asio::thread_pool* workers) {
+  if (!options) co_return NoAgentFlags{};
   const auto executor = co_await asio::this_coro::executor;
   Resolver resolver{executor};
   auto addresses = co_await resolver.resolve(options->agent.host, kAgentFlagsTimeout);
-  if (!addresses) co_return std::nullopt;
+  if (!addresses) co_return NoAgentFlags{};
   prometheus::Registry unexported;  // a node without an agent has no errors to count
   http::AskMetrics metrics{
       unexported, {.who = "agent", .log = "Mesos agent", .problems = "errors", .expiry = "expiry"}};
-  http::Asker asker{
-      executor, *workers, options->access, {kAgentFlagsTimeout, kAgentFlagsTimeout}, metrics};
+  http::Asker asker{executor,        *workers,
+                    options->access, {kAgentFlagsTimeout, kAgentFlagsTimeout},
+                    metrics,         mesos::agent_advice()};
+  http::TlsFallback fallback{asker};
   http::HttpRequest request;
   request.target = "/flags";
   request.authorization = http::authorization(options->access);
-  auto asking = asker.ask(options->agent, *std::move(addresses), std::move(request));
+  const http::Url& url = options->agent;
+  auto asking =
+      options->prefers_tls
+          ? fallback.ask({{true, url.host, url.port}, url, *addresses, options->host_name},
+                         std::move(request))
+          : asker.try_ask(url, *addresses, std::move(request));
   auto response = co_await std::move(asking);
-  if (!response || response->head.status != 200) co_return std::nullopt;
+  if (!response) {
+    const bool is_stopped = response.error().cause == http::Failure::Cause::unreachable;
+    co_return NoAgentFlags{is_stopped ? "" : response.error().text};
+  }
+  const auto failed = [&response](const std::string& reason) {
+    return NoAgentFlags{http::sentence(response->session.url(), reason)};
+  };
+  if (const unsigned status = response->head.status; status != 200) {
+    const std::string advice = "; check mesos.agent_username and its permission to view flags";
+    co_return failed("status " + std::to_string(status) +
+                     (http::is_auth_failure(status) ? advice : ""));
+  }
   std::string body;
   const std::string error = co_await http::read_answer(response->session, response->head, body,
                                                        {kMaxAgentFlagsBytes, kAgentFlagsTimeout});
-  if (!error.empty()) co_return std::nullopt;
+  if (!error.empty()) co_return failed(error);
   auto checking = on_worker<std::optional<AgentCniProblems>>(
       *workers, [&body, &networks] { return check_agent_flags(body, networks); });
-  co_return co_await std::move(checking);
+  auto problems = co_await std::move(checking);
+  if (!problems) co_return failed("the response has no flags");
+  co_return *std::move(problems);
 }
 
 }  // namespace
 
-asio::awaitable<std::optional<AgentCniProblems>> check_agent_cni(
-    std::optional<mesos::AgentPollerOptions> agent, std::vector<ContainerNetwork> networks,
-    asio::thread_pool& workers) {
+asio::awaitable<AgentCniResult> check_agent_cni(std::optional<mesos::AgentPollerOptions> agent,
+                                                std::vector<ContainerNetwork> networks,
+                                                asio::thread_pool& workers) {
   return query_agent_flags(std::move(agent), std::move(networks), &workers);
 }
 

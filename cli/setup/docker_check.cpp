@@ -150,8 +150,9 @@ std::vector<PreflightResult> check_docker(const config::Config& config) {
   if (config.dns.enabled) check_container_dns(config, *engine, *settings, found);
   const bool has_proxy = engine->userland_proxy != false && settings->userland_proxy != false;
   if (config.lb.enabled) check_container_vips(config, has_proxy, found);
-  add_findings(Severity::advice,
-               query_agent_problems(config, {}).value_or(host::AgentCniProblems{}), found);
+  if (const auto problems = query_agent_problems(config, {})) {
+    add_findings(Severity::advice, *problems, found);
+  }
   const host::DockerExpectations expected{.dns_address = config.docker.dns_address,
                                           .has_vips = config.lb.enabled,
                                           .masqueraded = config.lb.outside};

@@ -24,8 +24,8 @@ NetworkOptions network_options(const config::Config&);
 /// Returns the daemon's description of this node's networks, which is empty if it is unreadable.
 network::NodeFile saved_node_file(const config::Config& config);
 /// Runs host::check_agent_cni() for the local Mesos agent, and waits for the result.
-std::optional<host::AgentCniProblems> query_agent_problems(
-    const config::Config& config, const std::vector<ContainerNetwork>& networks);
+host::AgentCniResult query_agent_problems(const config::Config& config,
+                                          const std::vector<ContainerNetwork>& networks);
 /// Checks whether containers can start and communicate on this node, and includes the running
 /// daemon's overlay problems. Returns nothing if no network is configured.
 std::vector<PreflightResult> check_networks(const config::Config&);

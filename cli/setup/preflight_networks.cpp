@@ -117,8 +117,15 @@ void check_packet_path(const Config& config, std::vector<PreflightResult>& found
 }
 
 void check_cni_setup(const Config& config, std::vector<PreflightResult>& found) {
-  if (const auto problems = query_agent_problems(config, config.networks.all)) {
-    return add_missing(*problems, found);
+  const host::AgentCniResult problems = query_agent_problems(config, config.networks.all);
+  if (problems) return add_missing(*problems, found);
+  if (const std::string& error = problems.error().error; !error.empty()) {
+    found.push_back({PreflightResult::Level::advice,
+                     "the CNI setup was not checked, because the local Mesos agent does not "
+                     "report its flags: " +
+                         cli::printable(error),
+                     "check mesos.agent and the mesos.agent_* keys"});
+    return;
   }
   found.push_back({PreflightResult::Level::advice,
                    "the CNI setup was not checked, because no local Mesos agent reports its flags",
@@ -291,17 +298,16 @@ network::NodeFile saved_node_file(const Config& config) {
   return node ? *std::move(node) : network::NodeFile{};
 }
 
-std::optional<host::AgentCniProblems> query_agent_problems(
-    const Config& config, const std::vector<ContainerNetwork>& networks) {
+host::AgentCniResult query_agent_problems(const Config& config,
+                                          const std::vector<ContainerNetwork>& networks) {
   boost::asio::io_context context;
   boost::asio::thread_pool workers{1};
-  std::optional<host::AgentCniProblems> problems;
-  boost::asio::co_spawn(
-      context, host::check_agent_cni(config::try_agent_options(config), networks, workers),
-      [&](const std::exception_ptr&, std::optional<host::AgentCniProblems> result) {
-        problems = std::move(result);
-        context.stop();
-      });
+  host::AgentCniResult problems = host::NoAgentFlags{};
+  const auto query = [&]() -> boost::asio::awaitable<void> {
+    auto checking = host::check_agent_cni(config::try_agent_options(config), networks, workers);
+    problems = co_await std::move(checking);
+  };
+  boost::asio::co_spawn(context, query(), [&](const std::exception_ptr&) { context.stop(); });
   context.run();
   workers.join();
   return problems;

@@ -55,7 +55,10 @@ void try_start(const Config& config, const std::function<void(const std::string&
     }
   };
   attempt([&] { (void)config::observer_options(config.mesos); });
-  if (config::can_poll_agent(config)) attempt([&] { (void)config::agent_options(config); });
+  const http::Access& agent = config.mesos.agent_access;
+  if (config::can_poll_agent(config) || !agent.secret_file.empty() || !agent.token_file.empty()) {
+    attempt([&] { (void)config::agent_options(config); });
+  }
   if (!config.marathon.urls.empty())
     attempt([&] { (void)config::marathon_options(config.marathon); });
   if (config.lb.enabled) {

@@ -11,6 +11,7 @@
 #include <boost/asio/post.hpp>
 
 #include "api/status.hpp"
+#include "base/exponential_delay.hpp"
 #include "base/io/local_addresses.hpp"
 #include "base/io/state_file.hpp"
 #include "base/io/token.hpp"
@@ -41,6 +42,8 @@ constexpr Duration kAgentCheckInterval{30'000};
 /// The check interval while the agent is misconfigured or unreachable, because it is probably about
 /// to restart.
 constexpr Duration kAgentRecheckInterval{10'000};
+/// The longest pause for an agent that refuses the request, which it logs each time.
+constexpr Duration kAgentRefusalInterval{600'000};
 constexpr std::size_t kMaxAllocationBytes = std::size_t{64} << 20;
 
 std::int64_t unix_seconds() {
@@ -201,14 +204,20 @@ asio::awaitable<void> NetworkModule::adopt() {
 
 /// Checks the local Mesos agent's CNI options.
 asio::awaitable<void> NetworkModule::watch_agent() {
+  ExponentialDelay refusal_pause{2 * kAgentRecheckInterval, kAgentRefusalInterval};
   for (;;) {
     Duration pause = kOverlayIdleInterval;
     if (state_.is_configured()) {
       auto checking = host::check_agent_cni(config::try_agent_options(config_),
                                             config_.networks.all, runtime_.workers);
       const auto problems = co_await std::move(checking);
-      state_.agent_problems = problems.value_or(host::AgentCniProblems{});
+      state_.agent_problems = problems ? *problems : host::AgentCniProblems{};
       pause = problems && problems->empty() ? kAgentCheckInterval : kAgentRecheckInterval;
+      if (!problems && !problems.error().error.empty()) {
+        pause = refusal_pause.next();
+      } else {
+        refusal_pause.reset();
+      }
     }
     agent_timer_.expires_after(pause);
     (void)co_await agent_timer_.async_wait(kToken);  // reload() also ends the wait

@@ -2,10 +2,12 @@
 
 import json
 import pathlib
+import ssl
 
 import pytest
 
-from testkit import MUSTER, line_mentions, mentions, require_ipv6, wait_until
+from testkit import MUSTER, line_mentions, mentions, require_ipv6, require_programs, wait_until
+from testkit.certificates import self_signed
 from testkit.cni import PLUGIN
 from testkit.overlay import NETWORK_CONFIG, TUNNEL_PORT, Overlay, network_config
 from testkit.web import Handler, Server
@@ -141,6 +143,35 @@ def test_mesos_agent_without_the_cni_configuration_is_reported(single_node):
         flags = correct
         done = node.muster("check")
         assert done.returncode == SUCCESS, done
+
+
+def test_mesos_agent_with_tls_is_checked_with_the_master_as_source(single_node):
+    require_programs("openssl")
+    node = single_node.nodes[0]
+    pair, pem, ca = self_signed("127.0.0.1", name_type="IP"), node.directory / "agent.pem", node.directory / "ca.pem"
+    pem.write_text(pair.pem)
+    ca.write_text(pair.certificate)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(pem)
+
+    class MesosAgent(Handler):
+        def setup(self):
+            try:
+                self.request = tls.wrap_socket(self.request, server_side=True)
+            except ssl.SSLError as error:
+                raise ConnectionResetError from error
+            super().setup()
+
+        def do_GET(self):
+            self.respond(200, {"flags": {"containerizers": "mesos"}})
+
+    with node.entered():
+        agent = Server(("", 5051), MesosAgent)
+    with agent:
+        node.start()
+        assert mentions((done := node.muster("check")).stdout, "mesos.agent", "https://"), done
+        node.restart(f'[mesos]\nmasters = "http://127.0.0.1:5050"\nagent = "https://127.0.0.1:5051"\nagent_ca_file = "{ca}"\n' + NETWORK_CONFIG)
+        node.wait_for_problem("--network_cni_config_dir")
 
 
 def test_missing_token_for_adoption_is_reported_after_a_reload(single_node):
