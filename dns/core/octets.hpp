@@ -18,6 +18,11 @@ inline void write16(std::byte* at, std::size_t value) noexcept {
   at[1] = static_cast<std::byte>(value & 0xFF);
 }
 
+// The offsets of the record counts in the header (RFC 1035 §4.1.1).
+inline constexpr std::size_t kAnswersAt = 6;
+inline constexpr std::size_t kAuthorityAt = 8;
+inline constexpr std::size_t kAdditionalAt = 10;
+
 // A rendered record: before its data (owner pointer, TYPE, CLASS, TTL, RDLENGTH), and a SOA's
 // serial.
 inline constexpr std::size_t kFixedSize = 12;

@@ -9,9 +9,6 @@
 namespace muster::dns {
 namespace {
 
-constexpr std::size_t kAnswersAt = 6;  // of the header's counts
-constexpr std::size_t kAuthorityAt = 8;
-constexpr std::size_t kAdditionalAt = 10;
 constexpr std::size_t kOptLengthAt = 9;  // of RDLENGTH, from where the record starts
 
 // Whether it is for whoever it was sent to, and nobody behind.

@@ -8,8 +8,7 @@
 namespace muster::dns {
 namespace {
 
-constexpr std::size_t kAdditionalAt = 10;  // the offset of ARCOUNT in the header
-constexpr std::size_t kFlagsFromEnd = 4;   // the position of OPT's flags, which hold the DO bit
+constexpr std::size_t kFlagsFromEnd = 4;  // the position of OPT's flags, which hold the DO bit
 
 }  // namespace
 
