@@ -116,6 +116,12 @@ void check_packet_path(const Config& config, std::vector<PreflightResult>& found
   add_findings(PreflightResult::Level::advice, network::check_firewall(node, check), found);
 }
 
+/// co_spawn() can return only results that have a default constructor.
+boost::asio::awaitable<void> store_result(boost::asio::awaitable<host::AgentCniResult> checking,
+                                          host::AgentCniResult& result) {
+  result = co_await std::move(checking);
+}
+
 void check_cni_setup(const Config& config, std::vector<PreflightResult>& found) {
   const host::AgentCniResult problems = query_agent_problems(config, config.networks.all);
   if (problems) return add_missing(*problems, found);
@@ -303,11 +309,9 @@ host::AgentCniResult query_agent_problems(const Config& config,
   boost::asio::io_context context;
   boost::asio::thread_pool workers{1};
   host::AgentCniResult problems = host::NoAgentFlags{};
-  const auto query = [&]() -> boost::asio::awaitable<void> {
-    auto checking = host::check_agent_cni(config::try_agent_options(config), networks, workers);
-    problems = co_await std::move(checking);
-  };
-  boost::asio::co_spawn(context, query(), [&](const std::exception_ptr&) { context.stop(); });
+  auto checking = host::check_agent_cni(config::try_agent_options(config), networks, workers);
+  boost::asio::co_spawn(context, store_result(std::move(checking), problems),
+                        [&](const std::exception_ptr&) { context.stop(); });
   context.run();
   workers.join();
   return problems;
