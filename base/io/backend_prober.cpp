@@ -1,5 +1,8 @@
 #include "base/io/backend_prober.hpp"
 
+#include <algorithm>
+#include <array>
+#include <cerrno>
 #include <utility>
 
 #include <boost/asio/error.hpp>
@@ -35,7 +38,7 @@ ProbeResult result_of(const ErrorCode& error, bool requires_route) {
 }
 
 /// Opens the socket with the source port and TTL that network policy allows.
-bool open_for_policy(tcp::socket& socket, Family family, unsigned& next_port) {
+ErrorCode open_for_policy(tcp::socket& socket, Family family, unsigned& next_port) {
   constexpr unsigned kPorts = kLastProbePort - kFirstProbePort + 1;
   const tcp protocol = family == Family::v4 ? tcp::v4() : tcp::v6();
   ErrorCode error;
@@ -44,20 +47,34 @@ bool open_for_policy(tcp::socket& socket, Family family, unsigned& next_port) {
   if (!error) socket.set_option(tcp::socket::reuse_address{true}, error);
   // Closing with a reset keeps the few ports out of TIME_WAIT.
   if (!error) socket.set_option(tcp::socket::linger{true, 0}, error);
-  if (error) return false;
+  if (error) return error;
   for (unsigned i = 0; i < kPorts; ++i) {
     const auto port = static_cast<std::uint16_t>(kFirstProbePort + next_port++ % kPorts);
     socket.bind({protocol, port}, error);
     if (error != asio::error::address_in_use) break;
   }
-  return !error;
+  return error;
 }
 
 }  // namespace
 
+std::optional<ProbeResult> diagnose_probe(const ErrorCode& error) {
+  // Routes, firewalls and the kinds of ICMP errors cause these.
+  constexpr std::array kPathErrors{ENETUNREACH, EHOSTUNREACH, ENETDOWN, EHOSTDOWN, ENONET, EPROTO,
+                                   ENOPROTOOPT, EOPNOTSUPP,   EACCES,   EPERM,     EINVAL};
+  // A server can reset a connection before the client has seen that it was established.
+  if (!error || error == asio::error::connection_reset || error == asio::error::broken_pipe) {
+    return ProbeResult::accepted;
+  }
+  if (error == asio::error::connection_refused) return ProbeResult::refused;
+  if (error == asio::error::timed_out) return ProbeResult::timed_out;
+  if (std::ranges::count(kPathErrors, error.value()) > 0) return ProbeResult::unreachable;
+  return std::nullopt;
+}
+
 struct BackendProber::Probe {
   Probe(const asio::any_io_executor& control, Duration timeout,
-        std::function<void(ProbeResult)> callback)
+        std::function<void(const ErrorCode&)> callback)
       : socket{control}, deadline{control, timeout}, done{std::move(callback)} {}
   void close() {
     ErrorCode ignored;
@@ -67,19 +84,33 @@ struct BackendProber::Probe {
 
   tcp::socket socket;
   asio::steady_timer deadline;
-  std::function<void(ProbeResult)> done;
+  std::function<void(const ErrorCode&)> done;
   bool expired = false;
 };
 
 void BackendProber::start(const Endpoint& backend, bool is_protected,
                           std::function<void(ProbeResult)> done) {
+  connect(backend, is_protected,
+          [requires_route = options_.requires_route, done = std::move(done)](
+              const ErrorCode& error) { done(result_of(error, requires_route)); });
+}
+
+void BackendProber::connect(const Endpoint& backend, bool is_protected,
+                            std::function<void(const ErrorCode&)> done) {
   const auto probe = std::make_shared<Probe>(control_, options_.timeout, std::move(done));
   in_flight_.insert(probe);
-  if (is_protected && !open_for_policy(probe->socket, backend.address.family(), next_port_)) {
+  ErrorCode not_opened;
+  if (is_protected) {
+    not_opened = open_for_policy(probe->socket, backend.address.family(), next_port_);
+  }
+  if (not_opened) {
+    // A source port that requires a capability must not look like a `prohibit` route.
+    if (diagnose_probe(not_opened))
+      not_opened = make_error_code(boost::system::errc::address_not_available);
     // Policy might deny an ordinary probe, which would eject a healthy backend.
-    asio::post(control_, [weak = weak_from_this(), probe] {
+    asio::post(control_, [weak = weak_from_this(), probe, not_opened] {
       const auto self = weak.lock();
-      if (self && self->in_flight_.erase(probe) > 0) probe->done(ProbeResult::accepted);
+      if (self && self->in_flight_.erase(probe) > 0) probe->done(not_opened);
     });
     return;
   }
@@ -98,8 +129,7 @@ void BackendProber::start(const Endpoint& backend, bool is_protected,
         probe->close();
         const auto self = weak.lock();
         if (!self || self->in_flight_.erase(probe) == 0) return;
-        probe->done(probe->expired ? ProbeResult::timed_out
-                                   : result_of(error, self->options_.requires_route));
+        probe->done(probe->expired ? ErrorCode{asio::error::timed_out} : error);
       });
 }
 

@@ -3,6 +3,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 
 #include <boost/asio/any_io_executor.hpp>
@@ -10,6 +11,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/probe_schedule.hpp"
+#include "base/result.hpp"
 #include "base/time.hpp"
 
 namespace muster {
@@ -36,6 +38,9 @@ class BackendProber : public std::enable_shared_from_this<BackendProber> {
   /// Calls `done` once, asynchronously, unless stop() is called first. If the backend
   /// `is_protected`, the probe identifies itself to network policy.
   void start(const Endpoint& backend, bool is_protected, std::function<void(ProbeResult)> done);
+  /// Like start(), but passes the connection's error on, for diagnose_probe().
+  void connect(const Endpoint& backend, bool is_protected,
+               std::function<void(const ErrorCode&)> done);
   void stop();
 
  private:
@@ -46,6 +51,10 @@ class BackendProber : public std::enable_shared_from_this<BackendProber> {
   std::set<std::shared_ptr<Probe>> in_flight_;
   unsigned next_port_ = 0;  // counts the source ports used for protected backends
 };
+
+/// Returns the result to show to a user, or nothing if this host could not run the probe. In
+/// contrast, start() reports `accepted` for every error that must not eject a backend.
+std::optional<ProbeResult> diagnose_probe(const ErrorCode& error);
 
 /// Probes the endpoints concurrently, and returns a result for each. Network policy may refuse
 /// these probes, and an endpoint without a route is unreachable.

@@ -131,11 +131,19 @@ bool has_passed_probe(const BackendState& row) {
   return row.probe == "accepts connections";  // daemons before 0.7.0 send only this fixed value
 }
 
-void report_probes(const std::vector<BackendState>& states, TraceReport& steps) {
-  for (const BackendState& row : states) {
-    if (row.probe.empty()) continue;
-    steps.check(has_passed_probe(row), "backend", row.endpoint + ' ' + row.probe);
+void report_probes(const api::VipReport& vip, TraceReport& steps) {
+  api::Strings untested;
+  for (const BackendState& row : vip.backends) {
+    if (!row.probe.empty()) {
+      steps.check(has_passed_probe(row), "backend", row.endpoint + ' ' + row.probe);
+    } else if (row.takes_connections() || row.state == "ejected") {
+      untested.push_back(row.endpoint);
+    }
   }
+  if (untested.empty() || vip.planned || vip.protocol != "tcp") return;
+  steps.add(Verdict::unknown, "backend",
+            some_of(untested, 3) +
+                " not tested: the daemon reached its limit of probes, or could not open a socket");
 }
 
 /// `states` is empty unless the destination is a VIP with backends.
@@ -207,7 +215,7 @@ void trace_path(const Target& target, const TraceOptions& options, const api::Vi
           : options.kernel(key, driver),
       vip.backends, steps);
   check_ways(ways, vip.backends, steps);
-  report_probes(vip.backends, steps);
+  report_probes(vip, steps);
   api::Strings backends;
   for (const BackendState& row : vip.backends) {
     if (vip.has_group && row.takes_connections()) backends.push_back(row.endpoint);

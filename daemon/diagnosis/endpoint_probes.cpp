@@ -10,7 +10,7 @@ boost::asio::awaitable<ProbeResults> EndpointProbes::run(Targets targets, Durati
   constexpr Duration kCheckInterval{5};
   const TimePoint started = Clock::now();
   std::erase_if(recent_, [started](const auto& entry) {
-    return entry.second->result && started - entry.second->finished > kMaxAge;
+    return entry.second->finished && started - *entry.second->finished > kMaxAge;
   });
   std::map<Endpoint, std::shared_ptr<Probe>> awaited;
   for (const auto& [endpoint, is_protected] : targets) {
@@ -18,13 +18,13 @@ boost::asio::awaitable<ProbeResults> EndpointProbes::run(Targets targets, Durati
     if (!recent_.contains(endpoint)) {
       if (recent_.size() == kMaxTracked) continue;
       const auto probe = recent_.emplace(endpoint, std::make_shared<Probe>()).first->second;
-      prober_->start(endpoint, is_protected, [probe](ProbeResult result) {
-        *probe = {result, Clock::now()};
+      prober_->connect(endpoint, is_protected, [probe](const ErrorCode& error) {
+        *probe = {diagnose_probe(error), Clock::now()};
       });
     }
     awaited.emplace(endpoint, recent_.at(endpoint));
   }
-  const auto is_running = [](const auto& entry) { return !entry.second->result; };
+  const auto is_running = [](const auto& entry) { return !entry.second->finished; };
   while (std::ranges::any_of(awaited, is_running) && Clock::now() - started < timeout) {
     co_await sleep_for(kCheckInterval);
     co_await leave_if_cancelled();

@@ -28,13 +28,13 @@ class EndpointProbes {
   explicit EndpointProbes(const boost::asio::any_io_executor& control)
       : prober_{std::make_shared<BackendProber>(control)} {}
 
-  /// Returns the results that are known within `timeout`.
+  /// Returns the results that are known within `timeout`. A probe that could not run has none.
   boost::asio::awaitable<ProbeResults> run(Targets targets, Duration timeout);
 
  private:
   struct Probe {
-    std::optional<ProbeResult> result;  // empty while it runs
-    TimePoint finished;
+    std::optional<ProbeResult> result;
+    std::optional<TimePoint> finished;  // empty while it runs
   };
 
   std::map<Endpoint, std::shared_ptr<Probe>> recent_;

@@ -21,6 +21,10 @@ RESETTING_SERVER = ("import socket, struct; s = socket.create_server(('', $PORT0
 APPS = [
     app(labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "www.example.org"}),
     app("/frozen", 1),
+    app("/remote", 2),
+    # One task with more backends than a trace probes.
+    app("/wide", 1, cmd="exec muster-dev serve" + "".join(f" --http $PORT{index}" for index in range(33)),
+        portDefinitions=[{"port": 0, "labels": {"VIP_0": "/wide:80"}}] * 33),
     app("/reset", 1, cmd=f'exec {sys.executable} -IS -c "{RESETTING_SERVER}"'),
     app("/stats", 1, cmd="exec muster-dev serve --udp $PORT0", portDefinitions=[{"port": 0, "protocol": "udp", "labels": {"VIP_0": "/stats:8125"}}]),
 ]
@@ -67,6 +71,23 @@ def test_request_finds_an_app_that_resets_connections(cluster):
 @pytest.mark.parametrize("argument", ["www.example.org", "http://www.example.org/x"])
 def test_ingress_host(cluster, node, argument):
     wait_for_trace(cluster, node, argument, SUCCESS, "answer", True, 200)
+
+
+@pytest.mark.parametrize("error", ["net-unreachable", "prot-unreachable"])
+def test_unreachable_backend_fails_while_another_one_works(cluster, error):
+    endpoint = cluster.get(1, "/v1/tasks?app=/remote&node=10.66.0.2")[0]["ports"][0]["endpoints"][0]
+    rule = f"ip saddr 10.66.0.1 tcp dport {endpoint.partition(':')[2]} reject with icmp type {error}"
+    cluster.run(2, "nft", f"table ip fault {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}", check=True)
+    try:
+        wait_for_trace(cluster, 1, "remote:80", PROBLEM, "backend", False, endpoint)
+    finally:
+        cluster.run(2, "nft", "delete table ip fault")
+    wait_until(lambda: has_step(cluster.muster_json(1, "trace", "remote:80")[1], "backend", True, endpoint))
+
+
+def test_backend_without_a_probe_is_not_tested(cluster):
+    trace = wait_for_trace(cluster, 1, "wide:80", SUCCESS, "backend", None, "not tested")
+    assert sum(step["step"] == "backend" and step["good"] is True for step in trace["steps"]) == 32
 
 
 def test_task_address(cluster):

@@ -1,6 +1,9 @@
 #include "base/io/backend_prober.hpp"
 
+#include <cerrno>
 #include <optional>
+#include <sys/resource.h>
+#include <vector>
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
@@ -37,6 +40,45 @@ TEST_CASE("a probe reports whether the backend accepts or refuses connections") 
   context.restart();
   context.run();
   CHECK_FALSE(result);
+}
+
+TEST_CASE("a diagnosis distinguishes errors of the path from errors of this host") {
+  const auto diagnose = [](int number) {
+    return diagnose_probe(ErrorCode{number, boost::system::system_category()});
+  };
+  for (const int number : {ENETUNREACH, EHOSTUNREACH, ENOPROTOOPT, EHOSTDOWN, EACCES, EINVAL}) {
+    CHECK(diagnose(number) == ProbeResult::unreachable);
+  }
+  for (const int number : {EMFILE, ENFILE, ENOBUFS, ENOMEM, EADDRNOTAVAIL, EADDRINUSE}) {
+    CHECK_FALSE(diagnose(number));
+  }
+  CHECK(diagnose(0) == ProbeResult::accepted);
+  CHECK(diagnose(ECONNRESET) == ProbeResult::accepted);
+  CHECK(diagnose(ECONNREFUSED) == ProbeResult::refused);
+  CHECK(diagnose(ETIMEDOUT) == ProbeResult::timed_out);
+}
+
+TEST_CASE("a probe without a free descriptor ejects nothing, and gives no diagnosis") {
+  boost::asio::io_context context;
+  const tcp::acceptor listener{context, {boost::asio::ip::address_v4::loopback(), 0}};
+  const Endpoint backend{testing::ip("127.0.0.1"), testing::port(listener.local_endpoint().port())};
+  const auto prober = std::make_shared<BackendProber>(
+      context.get_executor(), BackendProber::Options{BackendProber::kTimeout, true});
+  std::vector<ProbeResult> results;
+  std::vector<std::optional<ProbeResult>> diagnoses;
+  rlimit original{};
+  REQUIRE(getrlimit(RLIMIT_NOFILE, &original) == 0);
+  const rlimit exhausted{0, original.rlim_max};
+  REQUIRE(setrlimit(RLIMIT_NOFILE, &exhausted) == 0);
+  for (const bool is_protected : {false, true}) {
+    prober->start(backend, is_protected, [&](ProbeResult result) { results.push_back(result); });
+    prober->connect(backend, is_protected,
+                    [&](const ErrorCode& error) { diagnoses.push_back(diagnose_probe(error)); });
+  }
+  REQUIRE(setrlimit(RLIMIT_NOFILE, &original) == 0);
+  context.run();
+  CHECK(results == std::vector{ProbeResult::accepted, ProbeResult::accepted});
+  CHECK(diagnoses == std::vector<std::optional<ProbeResult>>(2));
 }
 
 }  // namespace
