@@ -3030,15 +3030,19 @@ components:
                 description: "Destination: an address, an address and port, or the VIP."
                 type: string
               what:
-                description: "Failed check: gossip over TCP or UDP, a connection to the VIP, resolution of its name, or `answer` if a node returned no result. A node that is down has only this entry."
+                description: "Failed check: gossip over TCP or UDP, a connection to the VIP, resolution of its name, a connection to a task or a Mesos agent, or `answer` if a node returned no result. A node that is down has only this entry."
                 type: string
-                enum: [tcp, udp, vip, name, answer]
+                enum: [tcp, udp, vip, name, answer, task, agent]
               why:
                 description: Error message.
                 type: string
               remedy:
                 description: Suggested fix, or empty.
                 type: string
+        untested:
+          description: Paths that could not be tested, with the reasons. They are not failures.
+          type: array
+          items: {type: string}
 
     MesosDnsVersion:
       description: Version in Mesos-DNS's format.

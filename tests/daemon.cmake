@@ -21,7 +21,7 @@ muster_test(daemon_test LABEL unit
   DEPENDS muster::daemon muster_test_netns muster::cli muster::lb::io muster::marathon::io muster::mesos::io muster::metrics)
 muster_test(daemon_queries_test LABEL unit
   SOURCES unit/daemon/app_directory_test.cpp unit/daemon/connection_sums_test.cpp unit/daemon/failed_checks_test.cpp
-    unit/daemon/blocking_queries_test.cpp unit/daemon/fact_records_test.cpp unit/daemon/rollout_test.cpp
+    unit/daemon/blocking_queries_test.cpp unit/daemon/fact_records_test.cpp unit/daemon/rollout_test.cpp unit/daemon/port_paths_test.cpp
   DEPENDS muster::daemon)
 
 muster_pytest("daemon: missing state, reloads and check-config" e2e/daemon/daemon_test.py)

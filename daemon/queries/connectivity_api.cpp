@@ -1,4 +1,4 @@
-// /v1/connectivity: every node probes the other nodes, one VIP and that VIP's name.
+// /v1/connectivity: every node probes the other nodes, their tasks, one VIP and that VIP's name.
 // `muster connectivity` shows the failed paths and their remedies.
 
 #include <algorithm>
@@ -8,11 +8,13 @@
 
 #include "api/queries.hpp"
 #include "base/policy_labels.hpp"
+#include "base/text.hpp"
 #include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/queries/connectivity_probe.hpp"
 #include "daemon/queries/failed_checks.hpp"
+#include "daemon/queries/port_paths.hpp"
 #include "daemon/queries/query_module.hpp"
 #include "daemon/state/cluster_state.hpp"
 
@@ -26,13 +28,19 @@ constexpr const char* kPingTopic = "here";  // the response is empty
 constexpr Duration kPingTimeout{2'000};
 constexpr std::size_t kMaxPingBytes = 100;
 constexpr std::size_t kMaxProbedNodes = 250;  // by each node
+constexpr const char* kPortsTopic = "reach-ports";
+constexpr const char* kPortsAgainTopic = "reach-ports-again";  // the same, with a separate cache
+constexpr Duration kPortsTimeout{4'500};  // all three rounds end within the command's timeout
+constexpr std::size_t kMaxPortsBytes = std::size_t{256} * 1024;
+constexpr std::size_t kMaxUntestedNodes = 3;
 
 /// Returns a named TCP VIP that has a usable backend, or an empty string. With `unprotected`,
 /// skips the tasks that network policy may close to nodes.
-std::string choose_vip(const cluster::Table& view, bool unprotected) {
+std::string choose_vip(const cluster::Table& view, bool unprotected, bool default_deny) {
   for (const auto& [key, task] : view.tasks()) {
     if (task->host_down || backend_weight(*task).value_or(0) == 0) continue;
     if (unprotected && has_group_label(*task->edge_labels)) continue;
+    if (unprotected && default_deny && has_container_address(*task)) continue;
     for (const TaskPort& port : task->ports) {
       for (const VipLabel& label : port.vips) {
         const bool named = std::holds_alternative<VipName>(label.host);
@@ -73,6 +81,17 @@ ProbeTargets probe_targets(const QueryModule::Dependencies& modules, const std::
   targets.vip = Endpoint{known->v4 ? *known->v4 : *known->v6, *port};
   targets.vip_name = vip.substr(0, colon) + std::string{kVipSuffix};
   return targets;
+}
+
+std::vector<PortTarget> port_targets(const QueryModule::Dependencies& modules,
+                                     const std::string& vip) {
+  const gossip::MemberList members = modules.gossip.advertised_members();
+  const auto self = std::ranges::find(*members, modules.gossip.self(), &Member::id);
+  if (self == members->end()) return {};
+  PortSample sample{*self, nodes_to_probe(modules.gossip), vip};
+  for (const auto& [id, agent] : modules.state.view().agents()) sample.add(*agent);
+  for (const auto& [key, task] : modules.state.view().tasks()) sample.add(*task);
+  return sample.targets();
 }
 
 /// Pings the other nodes over UDP, and calls `done` with `failures` plus those of the pings.
@@ -140,6 +159,78 @@ api::Connectivity summarize_probes(const std::string& vip, const std::vector<Nod
           .failed = std::move(failed)};
 }
 
+PortFindings evaluate_ports(const std::vector<NodeResponse>& nodes) {
+  std::map<std::string, std::string> responses;
+  for (const NodeResponse& node : nodes) {
+    if (node.result == QueryResult::ok) responses.emplace(node.address, node.text);
+  }
+  return evaluate_port_results(responses);
+}
+
+api::Strings describe_untested_ports(const std::vector<NodeResponse>& nodes,
+                                     const PortFindings& ports) {
+  std::map<std::string, api::Strings> by_reason;
+  for (const NodeResponse& node : nodes) {
+    if (node.result != QueryResult::ok) by_reason[failure_reason(node)].push_back(node.address);
+  }
+  for (const std::string& node : ports.incomplete) {
+    by_reason["could not open a socket"].push_back(node);
+  }
+  api::Strings notes;
+  for (const auto& [reason, addresses] : by_reason) {
+    notes.push_back("the ports of tasks and Mesos agents from " +
+                    some_of(addresses, kMaxUntestedNodes) + ", which " + reason);
+  }
+  if (nodes.size() > 1 && !ports.without_task.empty()) {
+    const api::Strings addresses{ports.without_task.begin(), ports.without_task.end()};
+    notes.push_back("the tasks' ports on " + some_of(addresses, kMaxUntestedNodes) +
+                    ", where no TCP backend of a VIP listens");
+  }
+  return notes;
+}
+
+/// A task that is restarting makes its VIP refuse connections, although all paths work.
+void excuse_vip_refusals(const std::string& closed_backend, api::Connectivity& test,
+                         api::Strings& notes) {
+  const auto is_refusal = [](const api::FailedPath& path) {
+    return path.what == "vip" && path.why.find("refused") != std::string::npos;
+  };
+  if (closed_backend.empty() || std::erase_if(test.failed, is_refusal) == 0) return;
+  notes.push_back("connections to " + test.vip + ", because its backend " + closed_backend +
+                  " does not listen; run `muster trace " + test.vip + '`');
+}
+
+/// Makes `nodes` probe the ports of tasks and Mesos agents, and adds the results to `test`.
+asio::awaitable<void> test_ports(GossipModule* gossip, std::set<NodeId> nodes,
+                                 api::Connectivity* test) {
+  ClusterQueries::Query query{.topic = kPortsTopic,
+                              .argument = test->vip,
+                              .max_response_bytes = kMaxPortsBytes,
+                              .timeout = kPortsTimeout,
+                              .max_age = ProbeCache::kMaxAge,
+                              .nodes = std::move(nodes)};
+  ClusterQueries::Query again = query;
+  again.topic = kPortsAgainTopic;
+  const ClusterQueries::Responses first = co_await gossip->queries().run(std::move(query));
+  const PortFindings ports = evaluate_ports(*first);
+  api::Strings notes = describe_untested_ports(*first, ports);
+  if (!ports.blocked.empty()) {
+    const ClusterQueries::Responses second = co_await gossip->queries().run(std::move(again));
+    const PortFindings repeated = evaluate_ports(*second);
+    for (const FailedCheck& check : confirm_blocked_paths(ports.blocked, repeated.blocked)) {
+      test->failed.push_back({check.from, check.to, check.what, check.why, check.remedy});
+    }
+    for (const NodeResponse& node : *second) {
+      if (node.result == QueryResult::ok || node.result == QueryResult::unsupported) continue;
+      test->failed.push_back({node.address, "other nodes", "answer", failure_reason(node),
+                              "run `muster connectivity` again"});
+    }
+  }
+  excuse_vip_refusals(ports.closed_vip_backend, *test, notes);
+  test->untested = std::move(notes);
+  test->good = test->failed.empty();
+}
+
 asio::awaitable<Reply> query_connectivity(GossipModule* gossip, std::string vip) {
   ClusterQueries::Query query{.topic = kProbeTopic,
                               .argument = vip,
@@ -147,8 +238,13 @@ asio::awaitable<Reply> query_connectivity(GossipModule* gossip, std::string vip)
                               .timeout = kProbeTimeout,
                               .max_age = ProbeCache::kMaxAge};
   const ClusterQueries::Responses responses = co_await gossip->queries().run(std::move(query));
-  const auto body =
-      summarize_probes(vip, *responses, *gossip->advertised_members(), gossip->health());
+  auto body = summarize_probes(vip, *responses, *gossip->advertised_members(), gossip->health());
+  std::set<NodeId> responsive;
+  for (const NodeResponse& node : *responses) {
+    if (node.self || node.result == QueryResult::ok) responsive.insert(node.node);
+  }
+  auto testing = test_ports(gossip, std::move(responsive), &body);
+  co_await std::move(testing);
   co_return [body] { return json_response(body); };
 }
 
@@ -168,11 +264,23 @@ void add_connectivity_route(Router& router, const QueryModule::Dependencies& mod
     };
     cache->run(probe, respond);
   });
+  for (const char* topic : {kPortsTopic, kPortsAgainTopic}) {
+    queries.add(topic, [&modules, cache = std::make_shared<ProbeCache>()](
+                           const std::string& vip, const ClusterQueries::Respond& respond) {
+      const auto probe = [&modules, &vip](const ProbeDone& done) {
+        probe_ports(modules.runtime.control(), port_targets(modules, vip),
+                    modules.runtime.config.policy.mode != "off", done);
+      };
+      cache->run(probe, respond);
+    });
+  }
   router.get("/v1/connectivity", {}, [&modules](const Request& request) {
     const bool unprotected = request.text("unprotected") == "true";
-    return metrics::work_after([&modules, vip = choose_vip(modules.state.view(), unprotected)] {
-      return query_connectivity(&modules.gossip, vip);
-    });
+    const auto& policy = modules.runtime.config.policy;
+    const std::string vip = choose_vip(modules.state.view(), unprotected,
+                                       policy.default_deny && policy.mode == "enforce");
+    return metrics::work_after(
+        [&modules, vip] { return query_connectivity(&modules.gossip, vip); });
   });
 }
 

@@ -1,6 +1,7 @@
 #include "daemon/queries/connectivity_probe.hpp"
 
 #include <algorithm>
+#include <netinet/in.h>
 #include <utility>
 
 #include <boost/asio/co_spawn.hpp>
@@ -8,8 +9,10 @@
 #include <boost/asio/ip/unicast.hpp>
 #include <boost/asio/steady_timer.hpp>
 
+#include "base/io/backend_prober.hpp"
 #include "base/io/exceptions.hpp"
 #include "base/io/resolver.hpp"
+#include "base/io/socket_diag.hpp"
 #include "base/io/to_asio.hpp"
 #include "base/policy_labels.hpp"
 
@@ -93,7 +96,50 @@ class ProbeRun : public std::enable_shared_from_this<ProbeRun> {
   std::string failures_;
 };
 
+/// Returns the local endpoints of this host's listening TCP sockets, or none after an error.
+std::set<Endpoint> listening_endpoints() {
+  std::set<Endpoint> endpoints;
+  const auto add = [&endpoints](const auto& socket) { endpoints.insert(socket.local); };
+  if (!diag::each_socket(IPPROTO_TCP, diag::kListening, 0, add)) return {};
+  return endpoints;
+}
+
+bool has_listener(const std::set<Endpoint>& listeners, const Endpoint& at) {
+  return listeners.contains(at) || listeners.contains({IpAddress{IpAddress::V6{}}, at.port}) ||
+         (at.address.is_v4() && listeners.contains({IpAddress{IpAddress::V4{}}, at.port}));
+}
+
 }  // namespace
+
+void probe_ports(const asio::any_io_executor& control, const std::vector<PortTarget>& targets,
+                 bool has_policy, ProbeDone done) {
+  struct Run {
+    std::size_t pending;
+    ProbeDone done;
+    std::string lines = {};
+  };
+  if (targets.empty()) return done("");
+  const auto run = std::make_shared<Run>(Run{targets.size(), std::move(done)});
+  // Each callback keeps the prober alive until its probe has ended.
+  const auto prober = std::make_shared<BackendProber>(
+      control, BackendProber::Options{
+                   .timeout = kProbeConnectTimeout, .requires_route = true, .is_uncounted = true});
+  const std::set<Endpoint> listeners = listening_endpoints();
+  for (const PortTarget& target : targets) {
+    const bool is_container = target.kind == PortKind::mapped || target.kind == PortKind::container;
+    const bool is_protected = is_container && (has_policy || target.has_group);
+    // A firewall can block a port for its own host too.
+    const bool listens = target.is_own && has_listener(listeners, target.endpoint);
+    prober->connect(
+        target.endpoint, is_protected, [run, prober, target, listens](const ErrorCode& error) {
+          const auto result =
+              listens ? std::optional{ProbeResult::accepted} : diagnose_probe(error);
+          run->lines += encode_port_result(
+              target, result, error == asio::error::timed_out ? "timed out" : error.message());
+          if (--run->pending == 0) run->done(std::move(run->lines));
+        });
+  }
+}
 
 void probe_connectivity(const asio::any_io_executor& control, ProbeTargets targets,
                         ProbeDone done) {

@@ -1,7 +1,7 @@
 #pragma once
 
-// This node's part of `muster connectivity`: TCP connections to the other nodes and a VIP, and a
-// lookup of the VIP's name.
+// This node's part of `muster connectivity`: TCP connections to the other nodes, their tasks and a
+// VIP, and a lookup of the VIP's name.
 
 #include <functional>
 #include <memory>
@@ -13,6 +13,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/time.hpp"
+#include "daemon/queries/port_paths.hpp"
 
 namespace muster::daemon {
 
@@ -30,6 +31,11 @@ using ProbeDone = std::function<void(std::string failures)>;
 /// seconds, also during a shutdown. Control thread only.
 void probe_connectivity(const boost::asio::any_io_executor& control, ProbeTargets targets,
                         ProbeDone done);
+
+/// Probes the ports concurrently, and passes the lines of encode_port_result() to `done`. With
+/// `has_policy`, network policy may protect any container. Control thread only.
+void probe_ports(const boost::asio::any_io_executor& control,
+                 const std::vector<PortTarget>& targets, bool has_policy, ProbeDone done);
 
 /// Shares the result of a probe among all requests within kMaxAge, so that repeated requests cause
 /// no more connections. Control thread only.

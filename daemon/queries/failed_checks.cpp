@@ -65,11 +65,14 @@ std::string udp_remedy(const FailedCheck& check, const MembersByAddress& members
 
 std::string remedy_for(const FailedCheck& check, const MembersByAddress& members) {
   if (check.what == "answer") return {};
-  if (was_refused(check)) return "start muster on " + check.to;
+  // A daemon that is alive listens, so the refusal comes from a firewall.
+  const auto member = members.find(target_address(check));
+  const bool is_alive = member != members.end() && member->second->status == MemberStatus::alive;
+  if (was_refused(check) && !is_alive) return "start muster on " + check.to;
   if (check.what == "tcp") return "allow TCP from " + check.from + " to " + check.to;
   if (check.what == "udp") return udp_remedy(check, members);
-  return "run `muster trace " + check.to + "` on " + check.from +
-         (check.what == "vip" ? "" : "; see docs/runbook.md#a-name-is-not-found");
+  if (check.what == "vip") return "run `muster trace " + check.to + "` on " + check.from;
+  return "run `muster resolv check` on " + check.from + "; see docs/runbook.md#a-name-is-not-found";
 }
 
 }  // namespace

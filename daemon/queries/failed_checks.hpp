@@ -11,7 +11,8 @@ namespace muster::daemon {
 
 struct FailedCheck {
   std::string from;
-  std::string what;  // "tcp", "udp", "vip", "name", or "answer" if a node returned no result
+  /// "tcp", "udp", "vip", "name", "task", "agent", or "answer" if a node returned no result.
+  std::string what;
   std::string to;
   std::string why;
   std::string remedy = {};

@@ -35,6 +35,13 @@ TEST_CASE("a node that is down is one failure, not one for each path") {
   }
 }
 
+TEST_CASE("a refusal by a node whose daemon is alive is reported as a firewall") {
+  const auto checks = explain_failures({failed_check("tcp", "Connection refused")},
+                                       two_members(MemberStatus::alive));
+  REQUIRE(checks.size() == 1);
+  testing::check_mentions(checks[0].remedy, {"TCP", "10.0.0.1", "10.0.0.2:7000"});
+}
+
 TEST_CASE("blocked UDP is reported with the configured gossip ports") {
   const auto checks = explain_failures({failed_check("udp"), failed_check("answer")},
                                        two_members(MemberStatus::daemon_down, "7001"));
