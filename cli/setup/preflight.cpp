@@ -251,6 +251,7 @@ int preflight(const std::string& config_file, bool json,
   }
   check_address(given, out);
   show_section("ports for other nodes", advise_on_task_ports(given), out);
+  show_section("ports for clients", advise_on_ingress_ports(given), out);
   const bool overlay_works = show_section("overlay networks", check_networks(given), out);
   const std::vector<PreflightResult> docker = check_docker(given);
   const bool docker_works = show_section("docker", docker, out);
@@ -258,6 +259,7 @@ int preflight(const std::string& config_file, bool json,
       expects_state(given) ? settled_daemon_status(given) : local_daemon_status(given);
   const bool ports = check_ports(given, status, out);
   const bool address = check_own_address(given, out);
+  const bool connects = !status || show_section("connections", check_connections(given), out);
   if (!config_file.empty() && std::filesystem::exists(config_file, ignored)) {
     out.section("configuration");
     std::vector<std::string> warnings = check_config();
@@ -281,6 +283,7 @@ int preflight(const std::string& config_file, bool json,
   const bool lacks_permissions = status && lacks_mesos_permissions(*status);
   if (lacks_permissions) verdict += "; Mesos hides its tasks from muster";
   if (!overlay_works) verdict += ", but the overlay network has problems";
+  if (!connects) verdict += "; a required connection fails";
   const auto is_good = [](const PreflightResult& one) {
     return one.level == PreflightResult::Level::good;
   };
@@ -294,7 +297,7 @@ int preflight(const std::string& config_file, bool json,
   if (!ports) verdict = "muster cannot start here: another process is using a required port";
   if (!address) verdict = "muster cannot run here: node.address is not a local address";
   const bool can_run = balances && ports && address && overlay_works && docker_works;
-  return out.finish(can_run && !lacks_state && !lacks_permissions, verdict);
+  return out.finish(can_run && connects && !lacks_state && !lacks_permissions, verdict);
 }
 
 }  // namespace muster::cli

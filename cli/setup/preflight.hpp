@@ -30,6 +30,12 @@ host::AgentCniResult query_agent_problems(const config::Config& config,
 /// daemon's overlay problems. Returns nothing if no network is configured.
 std::vector<PreflightResult> check_networks(const config::Config&);
 
+/// Names the firewall chains that drop the connections of outside clients to the ingress.
+std::vector<PreflightResult> advise_on_ingress_ports(const config::Config&);
+
+/// Connects to the running daemon's DNS server over TCP, and to Marathon. Returns the failures.
+std::vector<PreflightResult> check_connections(const config::Config&);
+
 /// `muster check`: prints what this machine lacks and what would mend it. Returns 1 if the daemon
 /// could not serve here. Calls `check_config` for the warnings if the file exists.
 int preflight(const std::string& config_file, bool json,
