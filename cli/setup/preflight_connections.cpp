@@ -71,7 +71,7 @@ std::vector<PreflightResult> advise_on_ingress_ports(const config::Config& confi
     if (listener.kind != config::Listener::Kind::haproxy || !is_on_node_address) continue;
     if (!keys.insert(listener.key).second) continue;
     const auto ports = [&listener](char separator) {
-      const std::string first = std::to_string(listener.first.number());
+      std::string first = std::to_string(listener.first.number());
       if (listener.first == listener.last) return first;
       return first + separator + std::to_string(listener.last.number());
     };
