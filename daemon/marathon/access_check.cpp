@@ -50,15 +50,18 @@ asio::awaitable<bool> MarathonAccessCheck::is_accepted(http::Url url, std::strin
   const auto addresses = co_await std::move(resolving);
   if (!addresses) co_return false;
   const http::Asker::Limits limits{kAccessTimeout, kAccessTimeout};
-  http::Asker asker{runtime_.control(), runtime_.workers, options_.access, limits, metrics_};
+  const http::Advice advice{.key_prefix = "marathon.",
+                            .match_name = "check the host name in marathon.urls"};
+  http::Asker asker{
+      runtime_.control(), runtime_.workers, options_.access, limits, metrics_, advice};
   http::HttpRequest request;
   request.target = url.path + kAccessTarget;
   request.authorization = co_await asker.authorization();
-  auto asking = asker.ask(url, *addresses, std::move(request));
+  auto asking = asker.try_ask(url, *addresses, std::move(request));
   const auto response = co_await std::move(asking);
   if (!response) {
-    if (response.error().find("certificate verify failed") != std::string::npos) {
-      rejection = response.error() + "; check marathon.ca_file and the host name in marathon.urls";
+    if (response.error().cause == http::Failure::Cause::tls_rejected) {
+      rejection = response.error().text;
     }
     co_return false;
   }

@@ -71,10 +71,10 @@ def server_credential_rows(prefix, **fields):
     name = re.sub("[._]", "-", prefix)
     return [file_row(f"{prefix}password_file", "wrong", (401,), **fields),
             file_row(f"{prefix}token_file", "wrong", (401,), setup=use_token),
-            file_row(f"{prefix}ca_file", other_authority, ("certificate verify failed",), **fields),
-            Row(f"{name}certificate-untrusted", PRODUCTION, other_client_certificate, ("certificate",), covers=f"{prefix}cert_file", **fields),
-            Row(f"{name}certificate-missing", PRODUCTION, configure({f"{prefix}cert_file": None, f"{prefix}key_file": None}), ("cert_file",),
-                covers=f"{prefix}key_file", **fields)]
+            file_row(f"{prefix}ca_file", other_authority, ("certificate verify failed", f"{prefix}ca_file"), **fields),
+            Row(f"{name}certificate-untrusted", PRODUCTION, other_client_certificate, (f"{prefix}cert_file",), covers=f"{prefix}cert_file", **fields),
+            Row(f"{name}certificate-missing", PRODUCTION, configure({f"{prefix}cert_file": None, f"{prefix}key_file": None}),
+                (f"{prefix}cert_file",), covers=f"{prefix}key_file", **fields)]
 
 
 use_zookeeper = configure({"mesos.masters": f"zk://{SERVERS}:2181/mesos", "mesos.https": True, "mesos.zk_auth_file": f"{FILES}/zk-auth"})
@@ -156,6 +156,9 @@ ROWS = [
     *server_credential_rows("mesos."),
     *server_credential_rows("mesos.agent_", setup=use_agent),
     *server_credential_rows("marathon."),
+    # Without mesos.https, the CA file must turn TLS on. The error would otherwise not be about the certificate.
+    dataclasses.replace(file_row("mesos.ca_file", other_authority, ("certificate verify failed", "mesos.ca_file")), name="zookeeper-ca_file",
+                        setup=lambda site: (use_zookeeper(site), configure({"mesos.https": None})(site))),
     file_row("mesos.zk_auth_file", "muster:wrong", ("ZooKeeper",), setup=use_zookeeper),
     file_row("dns.upstream_ca_file", other_authority, ("certificate",), setup=use_tls_upstream),
     file_row("gossip.signing_key_file", lambda: run(MUSTER, "keys", "new").stdout, ("gossip.publishers",)),
@@ -232,6 +235,15 @@ def test_production_client_command_fails_for_each_closed_port(sites, verdict):
     output = site.muster(1, "check").stdout
     for key in ("edge.http_port", "edge.https_port", "edge.app_id_port", "edge.ports"):
         assert line_mentions(output, "advice", "inet fault input", key), output
+
+
+def test_production_status_reports_a_failed_rotation_of_the_ca(sites):
+    site = sites(PRODUCTION)
+    site.start()
+    site.wait_until_verified()
+    site.cluster.run(1, "tee", f"{FILES}/ca.pem", input=other_authority(), check=True)
+    wait_until(lambda: site.cluster.has_problem(1, "certificates", "mesos.ca_file"), detail=lambda: site.cluster.problems(1))
+    assert site.muster(1, "status").returncode != 0
 
 
 def test_production_trace_fails_without_the_ingress_certificate(sites):
