@@ -79,7 +79,9 @@ def test_unreachable_backend_fails_while_another_one_works(cluster, error):
     rule = f"ip saddr 10.66.0.1 tcp dport {endpoint.partition(':')[2]} reject with icmp type {error}"
     cluster.run(2, "nft", f"table ip fault {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}", check=True)
     try:
-        wait_for_trace(cluster, 1, "remote:80", PROBLEM, "backend", False, endpoint)
+        # A repeated trace would hide a wrong result, because its probe times out once the kernel limits the ICMP errors.
+        status, trace = cluster.muster_json(1, "trace", "remote:80")
+        assert status == PROBLEM and has_step(trace, "backend", False, endpoint, "does not respond"), trace
     finally:
         cluster.run(2, "nft", "delete table ip fault")
     wait_until(lambda: has_step(cluster.muster_json(1, "trace", "remote:80")[1], "backend", True, endpoint))

@@ -77,7 +77,11 @@ def server_credential_rows(prefix, **fields):
                 (f"{prefix}cert_file",), covers=f"{prefix}key_file", **fields)]
 
 
-use_zookeeper = configure({"mesos.masters": f"zk://{SERVERS}:2181/mesos", "mesos.https": True, "mesos.zk_auth_file": f"{FILES}/zk-auth"})
+def use_zookeeper(site):
+    site.settings[1] |= {"mesos.masters": f"zk://{SERVERS}:2181/mesos", "mesos.https": True, "mesos.zk_auth_file": f"{FILES}/zk-auth"}
+    site.cluster.run(1, "rm", "-f", f"{FILES}/state/masters", check=True)  # a node with saved masters works without ZooKeeper
+
+
 use_tls_upstream = configure({"dns.upstreams": [f"tls://{SERVERS}"], "dns.upstream_ca_file": f"{FILES}/ca.pem"})
 use_agent = configure({"mesos.source": "agent", "mesos.agent": f"https://{SERVERS}:5051", "mesos.agent_username": "muster",
                        "mesos.agent_password_file": f"{FILES}/password", "mesos.agent_ca_file": f"{FILES}/ca.pem",
@@ -244,6 +248,18 @@ def test_production_status_reports_a_failed_rotation_of_the_ca(sites):
     site.cluster.run(1, "tee", f"{FILES}/ca.pem", input=other_authority(), check=True)
     wait_until(lambda: site.cluster.has_problem(1, "certificates", "mesos.ca_file"), detail=lambda: site.cluster.problems(1))
     assert site.muster(1, "status").returncode != 0
+
+
+def test_production_loss_of_zookeeper_is_only_a_note_with_saved_masters(sites):
+    site = sites(PRODUCTION)
+    use_zookeeper(site)
+    site.start()
+    wait_until(lambda: SERVERS in site.cluster.output(1, "cat", f"{FILES}/state/masters"), "the masters are saved")
+    site.block(1, "tcp dport 2181", "reject", "output")
+    logged = len(site.cluster.log(1))
+    site.cluster.restart_daemons(1)
+    site.wait_until_verified()
+    wait_until(lambda: line_mentions(site.cluster.log(1)[logged:], "ZooKeeper", f"{SERVERS}:2181"), "the log names ZooKeeper")
 
 
 def test_production_trace_fails_without_the_ingress_certificate(sites):
