@@ -73,18 +73,19 @@ def test_ingress_host(cluster, node, argument):
     wait_for_trace(cluster, node, argument, SUCCESS, "answer", True, 200)
 
 
-@pytest.mark.parametrize("error", ["net-unreachable", "prot-unreachable"])
-def test_unreachable_backend_fails_while_another_one_works(cluster, error):
-    endpoint = cluster.get(1, "/v1/tasks?app=/remote&node=10.66.0.2")[0]["ports"][0]["endpoints"][0]
-    rule = f"ip saddr 10.66.0.1 tcp dport {endpoint.partition(':')[2]} reject with icmp type {error}"
-    cluster.run(2, "nft", f"table ip fault {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}", check=True)
+@pytest.mark.parametrize("error, client, server", [("net-unreachable", 1, 2), ("prot-unreachable", 2, 1)])
+def test_unreachable_backend_fails_while_another_one_works(cluster, error, client, server):
+    """Each case has its own client, because a daemon reuses its recent probes."""
+    endpoint = cluster.get(1, f"/v1/tasks?app=/remote&node=10.66.0.{server}")[0]["ports"][0]["endpoints"][0]
+    rule = f"ip saddr 10.66.0.{client} tcp dport {endpoint.partition(':')[2]} reject with icmp type {error}"
+    cluster.run(server, "nft", f"table ip fault {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}", check=True)
     try:
         # A repeated trace would hide a wrong result, because its probe times out once the kernel limits the ICMP errors.
-        status, trace = cluster.muster_json(1, "trace", "remote:80")
+        status, trace = cluster.muster_json(client, "trace", "remote:80")
         assert status == PROBLEM and has_step(trace, "backend", False, endpoint, "does not respond"), trace
     finally:
-        cluster.run(2, "nft", "delete table ip fault")
-    wait_until(lambda: has_step(cluster.muster_json(1, "trace", "remote:80")[1], "backend", True, endpoint))
+        cluster.run(server, "nft", "delete table ip fault")
+    wait_until(lambda: has_step(cluster.muster_json(client, "trace", "remote:80")[1], "backend", True, endpoint))
 
 
 def test_backend_without_a_probe_is_not_tested(cluster):
