@@ -44,12 +44,12 @@ def dns_instances(node: Node) -> int:
 
 
 def haproxy_servers(node: Node) -> int:
-    """Counts the servers whose administrative state is "ready"."""
+    """Counts the servers that are ready. Administrative state 4 only records that the configuration file disabled the server."""
     assert node.haproxy is not None
     rows = []
     with contextlib.suppress(ConnectionError):  # during a reload
         rows = [line.split() for line in node.haproxy.query("@1 show servers state").splitlines()]
-    return sum(len(row) > 6 and row[4].startswith("10.77.") and row[6] == "0" for row in rows)
+    return sum(len(row) > 6 and row[4].startswith("10.77.") and row[6] in ("0", "4") for row in rows)
 
 
 @dataclasses.dataclass
