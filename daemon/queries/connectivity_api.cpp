@@ -34,13 +34,33 @@ constexpr Duration kPortsTimeout{4'500};  // all three rounds end within the com
 constexpr std::size_t kMaxPortsBytes = std::size_t{256} * 1024;
 constexpr std::size_t kMaxUntestedNodes = 3;
 
+/// Returns true if `policy.default_deny` closes the task. It applies only to overlay networks.
+bool is_denied_by_default(const Task& task, const config::Config& config) {
+  if (!config.policy.default_deny || config.policy.mode != "enforce") return false;
+  return std::ranges::any_of(config.networks.all, [&task](const ContainerNetwork& network) {
+    return std::ranges::any_of(task.addresses, [&network](const IpAddress& address) {
+      return network.subnet.contains(address) ||
+             (network.subnet6 && network.subnet6->contains(address));
+    });
+  });
+}
+
+bool has_udp_backend(const cluster::Table& view) {
+  for (const auto& [key, task] : view.tasks()) {
+    for (const TaskPort& port : task->ports) {
+      if (std::ranges::count(port.vips, Protocol::udp, &VipLabel::protocol) > 0) return true;
+    }
+  }
+  return false;
+}
+
 /// Returns a named TCP VIP that has a usable backend, or an empty string. With `unprotected`,
 /// skips the tasks that network policy may close to nodes.
-std::string choose_vip(const cluster::Table& view, bool unprotected, bool default_deny) {
+std::string choose_vip(const cluster::Table& view, bool unprotected, const config::Config& config) {
   for (const auto& [key, task] : view.tasks()) {
     if (task->host_down || backend_weight(*task).value_or(0) == 0) continue;
     if (unprotected && has_group_label(*task->edge_labels)) continue;
-    if (unprotected && default_deny && has_container_address(*task)) continue;
+    if (unprotected && is_denied_by_default(*task, config)) continue;
     for (const TaskPort& port : task->ports) {
       for (const VipLabel& label : port.vips) {
         const bool named = std::holds_alternative<VipName>(label.host);
@@ -178,13 +198,13 @@ api::Strings describe_untested_ports(const std::vector<NodeResponse>& nodes,
   }
   api::Strings notes;
   for (const auto& [reason, addresses] : by_reason) {
-    notes.push_back("the ports of tasks and Mesos agents from " +
+    notes.push_back("the ports of tasks and Mesos agents to and from " +
                     some_of(addresses, kMaxUntestedNodes) + ", which " + reason);
   }
   if (nodes.size() > 1 && !ports.without_task.empty()) {
     const api::Strings addresses{ports.without_task.begin(), ports.without_task.end()};
     notes.push_back("the tasks' ports on " + some_of(addresses, kMaxUntestedNodes) +
-                    ", where no TCP backend of a VIP listens");
+                    ", where no TCP backend of a VIP listens on a host port");
   }
   return notes;
 }
@@ -198,10 +218,11 @@ void excuse_vip_refusals(const std::string& closed_backend, api::Connectivity& t
   if (closed_backend.empty() || std::erase_if(test.failed, is_refusal) == 0) return;
   notes.push_back("connections to " + test.vip + ", because its backend " + closed_backend +
                   " does not listen; run `muster trace " + test.vip + '`');
+  test.vip.clear();  // the summary must not claim that the nodes reach it
 }
 
 /// Makes `nodes` probe the ports of tasks and Mesos agents, and adds the results to `test`.
-asio::awaitable<void> test_ports(GossipModule* gossip, std::set<NodeId> nodes,
+asio::awaitable<void> test_ports(GossipModule* gossip, std::set<NodeId> nodes, bool has_udp,
                                  api::Connectivity* test) {
   ClusterQueries::Query query{.topic = kPortsTopic,
                               .argument = test->vip,
@@ -214,6 +235,9 @@ asio::awaitable<void> test_ports(GossipModule* gossip, std::set<NodeId> nodes,
   const ClusterQueries::Responses first = co_await gossip->queries().run(std::move(query));
   const PortFindings ports = evaluate_ports(*first);
   api::Strings notes = describe_untested_ports(*first, ports);
+  if (has_udp && first->size() > 1) {
+    notes.emplace_back("the tasks' UDP ports, because a UDP server need not respond");
+  }
   if (!ports.blocked.empty()) {
     const ClusterQueries::Responses second = co_await gossip->queries().run(std::move(again));
     const PortFindings repeated = evaluate_ports(*second);
@@ -231,7 +255,7 @@ asio::awaitable<void> test_ports(GossipModule* gossip, std::set<NodeId> nodes,
   test->good = test->failed.empty();
 }
 
-asio::awaitable<Reply> query_connectivity(GossipModule* gossip, std::string vip) {
+asio::awaitable<Reply> query_connectivity(GossipModule* gossip, std::string vip, bool has_udp) {
   ClusterQueries::Query query{.topic = kProbeTopic,
                               .argument = vip,
                               .max_response_bytes = kMaxFailureBytes,
@@ -243,7 +267,7 @@ asio::awaitable<Reply> query_connectivity(GossipModule* gossip, std::string vip)
   for (const NodeResponse& node : *responses) {
     if (node.self || node.result == QueryResult::ok) responsive.insert(node.node);
   }
-  auto testing = test_ports(gossip, std::move(responsive), &body);
+  auto testing = test_ports(gossip, std::move(responsive), has_udp, &body);
   co_await std::move(testing);
   co_return [body] { return json_response(body); };
 }
@@ -276,11 +300,10 @@ void add_connectivity_route(Router& router, const QueryModule::Dependencies& mod
   }
   router.get("/v1/connectivity", {}, [&modules](const Request& request) {
     const bool unprotected = request.text("unprotected") == "true";
-    const auto& policy = modules.runtime.config.policy;
-    const std::string vip = choose_vip(modules.state.view(), unprotected,
-                                       policy.default_deny && policy.mode == "enforce");
+    const std::string vip = choose_vip(modules.state.view(), unprotected, modules.runtime.config);
+    const bool has_udp = has_udp_backend(modules.state.view());
     return metrics::work_after(
-        [&modules, vip] { return query_connectivity(&modules.gossip, vip); });
+        [&modules, vip, has_udp] { return query_connectivity(&modules.gossip, vip, has_udp); });
   });
 }
 

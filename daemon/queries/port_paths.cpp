@@ -65,18 +65,19 @@ std::string port_remedy(const PortResult& result) {
                                   : "");
 }
 
+/// Returns true if the task has its own network namespace.
+bool has_container_address(const Task& task) {
+  return std::ranges::any_of(task.addresses, [&task](const IpAddress& address) {
+    return std::ranges::count(task.agent_addresses, address) == 0;
+  });
+}
+
 PortKind task_port_kind(const Task& task, const Endpoint& endpoint) {
   if (std::ranges::count(task.agent_addresses, endpoint.address) == 0) return PortKind::container;
   return has_container_address(task) ? PortKind::mapped : PortKind::host;
 }
 
 }  // namespace
-
-bool has_container_address(const Task& task) {
-  return std::ranges::any_of(task.addresses, [&task](const IpAddress& address) {
-    return std::ranges::count(task.agent_addresses, address) == 0;
-  });
-}
 
 PortSample::PortSample(const Member& self, const std::vector<Member>& peers, std::string vip)
     : vip_{std::move(vip)} {
@@ -177,7 +178,8 @@ PortFindings evaluate_port_results(const std::map<std::string, std::string>& res
     if (result.outcome == "closed") findings.closed_vip_backend = result.endpoint;
     if (result.outcome != "open") continue;
     open.insert(result.endpoint);
-    findings.without_task.erase(result.from);
+    // A container's own address is behind the tunnel, and says nothing about the host's ports.
+    if (result.kind != "container") findings.without_task.erase(result.from);
   }
   for (const PortResult& result : results) {
     if (!is_port_blocked(result, open.contains(result.endpoint))) continue;

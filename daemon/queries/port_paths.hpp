@@ -34,9 +34,6 @@ struct PortTarget {
   bool is_vip_backend = false;  // of the VIP that the command tests
 };
 
-/// Returns true if the task has its own network namespace.
-bool has_container_address(const Task& task);
-
 /// Selects the ports that one node probes. Nodes with the same view select the same task ports.
 class PortSample {
  public:
@@ -72,7 +69,7 @@ std::string encode_port_result(const PortTarget& target, std::optional<ProbeResu
 
 struct PortFindings {
   std::vector<FailedCheck> blocked = {};    // with remedies
-  std::set<std::string> without_task = {};  // nodes on which no probed task listens
+  std::set<std::string> without_task = {};  // nodes on which no probed host port is open
   std::set<std::string> incomplete = {};    // nodes on which a probe could not run
   /// A backend of the tested VIP that does not listen according to its own node, or empty.
   std::string closed_vip_backend = {};

@@ -32,6 +32,7 @@ def test_nodes_without_a_listening_tcp_task_pass_with_a_note():
         wait_until(lambda: line_mentions(connectivity(site)[1], "not tested", "restarting.marathon:80"), detail=lambda: connectivity(site))
         status, output = connectivity(site)
         assert status == 0 and line_mentions(output, "not tested", "10.66.0.1", "10.66.0.2", "10.66.0.3"), output
+        assert line_mentions(output, "not tested", "UDP ports") and not line_mentions(output, "reaches", "restarting"), output
 
 
 def test_node_without_tasks_passes_although_its_task_ports_are_closed():
@@ -59,6 +60,13 @@ def test_ports_that_policy_protects_pass_and_are_tested(labels):
         wait_until(lambda: line_mentions(connectivity(site)[1], "10.66.0.3", "31000-32000"), detail=lambda: connectivity(site))
 
 
+def test_default_deny_leaves_the_vip_of_a_bridge_app_to_test():
+    apps = [container_app("bridge", {"mode": "container/bridge"}, hostPort=0)]
+    with basic_installation(apps, config='[policy]\nmode = "enforce"\ndefault_deny = true\n') as site:
+        start_and_verify(site)
+        assert line_mentions(connectivity(site)[1], "reaches", "bridge.marathon:80")
+
+
 def ansible_checks():
     """Returns the arguments of the commands with which the role decides whether a node works."""
     text = "".join(path.read_text() for path in (SOURCE / "deploy/ansible/roles/muster/tasks").glob("*.yml"))
@@ -79,6 +87,7 @@ def test_mixed_versions_pass_the_page_and_the_ansible_role(directory):
         for node in site.cluster.nodes:
             for command in ansible_checks():
                 wait_until(lambda: site.muster(node, *command).returncode == 0, f"{command} passes on node {node}")
+        assert line_mentions(connectivity(site)[1], "not tested", "to and from 10.66.0.2")
         site.block(3, 'iifname "eth0" tcp dport 31000-32000', "reject")
         wait_until(lambda: line_mentions(connectivity(site)[1], "10.66.0.1", "10.66.0.3", "31000-32000"), detail=lambda: connectivity(site))
         # Another node's firewall must not stop a rollout.
