@@ -4,6 +4,7 @@
 #include <utility>
 
 #include <boost/asio/this_coro.hpp>
+#include <boost/beast/core/error.hpp>
 
 #include "base/io/either.hpp"
 
@@ -28,6 +29,7 @@ asio::awaitable<Result<Asker::Answer, Failure>> TlsFallback::ask(Server server,
     auto asking = ask_with_tls(server, request);
     auto answer = co_await std::move(asking);
     co_await leave_if_cancelled();
+    if (answer || answer.error().cause == Failure::Cause::tls_rejected) has_seen_tls_ = true;
     bool falls_back = false;
     if (!answer) {
       auto probing = speaks_only_http(server, answer.error().cause);
@@ -86,14 +88,18 @@ asio::awaitable<bool> TlsFallback::speaks_only_http(Server server, Failure::Caus
   co_return co_await std::move(shaking);
 }
 
-/// Uses none of the configured files, because they may be invalid.
+/// Uses none of the configured files, because they may be invalid. Where TLS has been seen, silence
+/// means an overloaded server, because Mesos without TLS closes the connection.
 asio::awaitable<bool> TlsFallback::ignores_client_hello(Server server) {
   const auto executor = co_await asio::this_coro::executor;
   asio::ssl::context without_files{asio::ssl::context::tls_client};
   HttpSession session{executor, server.secure, &without_files};
   auto connecting = session.connect(std::move(server.addresses), asker_.limits().connect);
   const auto connected = co_await std::move(connecting);
-  co_return !connected && cause_of(session.after(connected.error())) == Failure::Cause::no_tls;
+  if (connected || (has_seen_tls_ && connected.error() == boost::beast::error::timeout)) {
+    co_return false;
+  }
+  co_return cause_of(session.after(connected.error())) == Failure::Cause::no_tls;
 }
 
 }  // namespace muster::http

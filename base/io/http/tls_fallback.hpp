@@ -42,6 +42,7 @@ class TlsFallback {
   Asker& asker_;
   std::map<Url, TimePoint> next_tls_attempt_;  // by the URL of each server without TLS
   std::set<Url> verified_by_alias_;  // likewise, of the servers whose certificate has the alias
+  bool has_seen_tls_ = false;        // from any server
 };
 
 }  // namespace muster::http

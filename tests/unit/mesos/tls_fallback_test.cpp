@@ -88,6 +88,25 @@ TEST_CASE("one interrupted handshake does not expose the credentials") {
   CHECK_FALSE(cluster.observer->status().fell_back_to_http);
 }
 
+TEST_CASE("slow handshakes of a master that has used TLS do not expose the credentials") {
+  Discovered cluster{true};
+  cluster.options.connect_timeout = Duration{200};
+  REQUIRE(cluster.subscribes());
+  cluster.master().stalled_handshakes = 1'000;
+  cluster.observer->restart();
+  REQUIRE(cluster.until([&] { return cluster.master().plain_connections >= 3; }));  // /version
+  CHECK_FALSE(cluster.observer->status().fell_back_to_http);
+  CHECK(cluster.master().requests.size() == 1);
+}
+
+TEST_CASE("a master that returns without TLS keeps working") {
+  Discovered cluster{true};
+  REQUIRE(cluster.subscribes());
+  cluster.master().dropped_handshakes = 1'000;
+  cluster.observer->restart();
+  CHECK(cluster.until([&] { return cluster.observer->status().fell_back_to_http; }));
+}
+
 TEST_CASE("a failed verification never falls back") {
   Discovered cluster{true};
   const Authority other;
