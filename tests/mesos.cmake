@@ -23,7 +23,8 @@ muster_pytest("mesos: hidden tasks stay, and an empty cluster is ready" e2e/meso
 muster_pytest("mesos: hidden tasks outlast every hold" e2e/mesos/hidden_tasks_test.py SELECT slow LABELS long TIMEOUT 1500)
 muster_pytest("mesos: tasks from local agents reach all nodes, with or without a master" e2e/mesos/agent_test.py TIMEOUT 600)
 
-muster_pytest("mesos: TLS mistakes are reported" e2e/mesos/tls_test.py)
+muster_pytest("mesos: TLS mistakes are reported" e2e/mesos/tls_test.py SELECT "not slow")
+muster_pytest("mesos: a failover with TLS works without ZooKeeper" e2e/mesos/tls_test.py SELECT slow LABELS long)
 muster_pytest("mesos: pods and tasks without DiscoveryInfo are served" e2e/mesos/task_forms_test.py)
 
 muster_fuzzer(zk_fuzz muster::mesos::core)

@@ -129,6 +129,14 @@ MasterUrl MasterDirectory::tls_url(MasterUrl url) const {
   return url;
 }
 
+MasterUrl MasterDirectory::listed_url(const MasterUrl& reached) const {
+  if (!context_.options.prefers_tls) return reached;
+  for (const MasterUrl& listed : targets_.list()) {
+    if (tls_url(listed) == tls_url(reached)) return listed;
+  }
+  return reached;
+}
+
 void MasterDirectory::record_addresses(const std::string& host,
                                        const std::vector<IpAddress>& addresses) {
   addresses_.insert_or_assign(host, addresses);

@@ -69,6 +69,8 @@ class MasterDirectory {
   /// Returns the https:// URL of a master that is listed for plain HTTP. It has the master's host
   /// name if ZooKeeper has reported one, because certificates have names.
   MasterUrl tls_url(MasterUrl url) const;
+  /// Returns the URL under which a master is listed, given the one with which it was reached.
+  MasterUrl listed_url(const MasterUrl& reached) const;
 
   void record_addresses(const std::string& host, const std::vector<IpAddress>& addresses);
   /// Resolves the configured host names. A failure keeps a name's previous addresses.

@@ -1,5 +1,6 @@
 """What the daemon and `muster status --wait` report about TLS connections to Mesos."""
 
+import contextlib
 import socket
 import ssl
 
@@ -125,3 +126,30 @@ def test_gate_sees_a_wrong_ca_during_a_subscription(files):
         assert (done := gate()).returncode == 0, done
         daemon.wait_until(lambda: not problems(daemon, "certificates"))
         assert len(master.streams) == 1
+
+
+def test_frozen_leader_is_skipped_while_zookeeper_is_down_slow(files):
+    """The masters' names do not resolve, so the daemon can reach the successor only through its list."""
+    ca, password = files / "ca.pem", files / "password"
+    pairs = [self_signed(f"m{number}.invalid") for number in (1, 2)]
+    ca.write_text("".join(pair.certificate for pair in pairs))
+    password.write_text(mesos_masters.PASSWORD)
+    password.chmod(0o600)
+    with contextlib.ExitStack() as stack:
+        former, successor = (stack.enter_context(StreamingMaster(f"127.0.0.{number}", f"m{number}.invalid", "m1.invalid")) for number in (1, 2))
+        for master, pair in zip((former, successor), pairs):
+            (files / "master.pem").write_text(pair.pem)
+            master.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            master.tls.load_cert_chain(files / "master.pem")
+        daemon = stack.enter_context(Daemon(files))
+        with mesos_masters.ZooKeeper("127.0.0.1") as zookeeper:
+            zookeeper.register([former, successor])
+            daemon.start(BASE + f'[mesos]\nmasters = "zk://127.0.0.1/mesos"\nca_file = "{ca}"\n'
+                         f'username = "{mesos_masters.USER}"\npassword_file = "{password}"\n')
+            daemon.wait_until(lambda: "/redirect" in former.requests and former.streams)
+            assert (done := gate()).returncode == 0, done
+        for client in list(zookeeper.clients):
+            client.request.shutdown(socket.SHUT_RDWR)
+        former.running.clear()
+        successor.leader = successor.hostname
+        daemon.wait_until(lambda: successor.streams, "the daemon subscribes to the successor", timeout=40)
