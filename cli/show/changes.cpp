@@ -5,8 +5,9 @@
 #include <chrono>
 #include <cstdio>
 #include <ctime>
+#include <poll.h>
 #include <set>
-#include <thread>
+#include <unistd.h>
 
 #include "api/cluster.hpp"
 #include "base/text.hpp"
@@ -76,6 +77,14 @@ std::string show_changes(const api::Changes& recent, bool is_filtered) {
   return is_filtered ? "no recent change matches\n" : "no changes since the daemon started\n";
 }
 
+/// Waits until the next request is due. Returns false if the output has failed or its reader has
+/// left, which a write would show only at the next event.
+bool pause_while_output_is_open() {
+  if (std::fflush(stdout) != 0 || std::ferror(stdout) != 0) return false;
+  pollfd output{.fd = STDOUT_FILENO, .events = 0, .revents = 0};
+  return ::poll(&output, 1, static_cast<int>(kFollowInterval.count())) <= 0;
+}
+
 /// Prints each event once, oldest first. It compares sets of IDs, because a daemon that restarts
 /// after its clock was set back continues with lower IDs.
 class EventPrinter {
@@ -136,8 +145,7 @@ int follow_changes(const Target& target, const std::string& part) {
   EventPrinter printer{target, part};
   printer.print_new(*first);
   bool is_connected = true;
-  while (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) {
-    std::this_thread::sleep_for(kFollowInterval);
+  while (pause_while_output_is_open()) {
     const auto response = ask_daemon(target, "/v1/changes");
     if (response) {
       if (!is_connected) complain("the daemon responds again");

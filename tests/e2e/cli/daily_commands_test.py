@@ -3,6 +3,7 @@
 import contextlib
 import json
 import socketserver
+import subprocess
 import threading
 import urllib.parse
 
@@ -45,8 +46,8 @@ class ControlHandler(socketserver.StreamRequestHandler):
 class StubDaemon(Server):
     """The tasks in `ending` disappear with the next request to the control socket."""
 
-    def __init__(self, socket):
-        self.socket, self.paths, self.tasks, self.ending = socket, [], [], set()
+    def __init__(self, control_path):
+        self.control_path, self.paths, self.tasks, self.ending = control_path, [], [], set()
         self.responses = {"/v1/status": {"cluster": {"complete": True}}, "/v1/tasks": self.select_tasks,
                           "/v1/nodes": {"nodes": [{"endpoints": ["10.0.0.9:61420"]}]}}
         super().__init__(("127.0.0.1", 0), ApiHandler)
@@ -57,7 +58,7 @@ class StubDaemon(Server):
         return [one for one in self.tasks if query.get("id", one["id"]) == one["id"] and query.get("app", one["app"]).strip("/") == one["app"][1:]]
 
     def control(self, status, *arguments):
-        done = run(MUSTER, *arguments, "--socket", self.socket, *self.address)
+        done = run(MUSTER, *arguments, "--socket", self.control_path, *self.address)
         assert done.returncode == status, done
         return done
 
@@ -71,7 +72,7 @@ class StubDaemon(Server):
 
 @pytest.fixture
 def stub(directory):
-    with StubDaemon(directory / "control.sock") as stub, socketserver.UnixStreamServer(str(stub.socket), ControlHandler) as control:
+    with StubDaemon(directory / "control.sock") as stub, socketserver.UnixStreamServer(str(stub.control_path), ControlHandler) as control:
         control.stub = stub
         threading.Thread(target=control.serve_forever, args=(0.01,), daemon=True).start()
         yield stub
@@ -179,6 +180,13 @@ class TestFollow:
             stub.tasks = [task("shop", 1)]
             self.publish(stub, (1, "db.marathon:80/tcp: left"), (2, "shop-vip.marathon:80/tcp: joined\x1b"))
             assert wait_until(lines) == ["1970-01-01 00:00:00  shop-vip.marathon:80/tcp: joined?"]
+
+    def test_closed_pipe_ends_the_command_without_another_event(self, stub):
+        self.publish(stub, (1, "first"))
+        with background(MUSTER, "changes", "--follow", *stub.address, stdout=subprocess.PIPE) as process:
+            assert b"first" in process.stdout.readline()
+            process.stdout.close()
+            wait_until(lambda: process.poll() is not None, "the command has ended", timeout=20)
 
     def test_first_request_must_succeed(self, stub):
         assert run(MUSTER, "changes", "--follow", *stub.address).returncode == FAILURE
