@@ -11,20 +11,6 @@ namespace {
 
 constexpr double kLimitReached = 0.98;  // of a kernel limit
 
-/// Counts the named VIPs that have both an IPv4 and an IPv6 address.
-std::uint64_t count_dual_stack_vips(const lb::VipTable& table) {
-  const auto is_declared_v4 = [&table](const Vip& vip) {
-    return vip.endpoint.address.is_v4() && table.is_declared(vip);
-  };
-  std::uint64_t count = 0;
-  for (const Vip& vip : table.vips()) {
-    if (vip.endpoint.address.is_v4()) continue;
-    const VipLabel label{VipName{table.name_of(vip)}, vip.endpoint.port, vip.protocol};
-    if (std::ranges::any_of(table.vips_of(label), is_declared_v4)) ++count;
-  }
-  return count;
-}
-
 std::optional<api::NamespaceStatus> namespace_status(const lb::Balancer::Status& balancer) {
   const auto& status = balancer.namespaces;
   if (!status) return std::nullopt;
@@ -107,8 +93,8 @@ api::LoadBalancerStatus lb_status(const lb::Balancer* balancer, const std::strin
           .last_error = status.last_error.empty() ? stale_rules : status.last_error,
           .dropping = status.dropping,
           .namespaces = namespace_status(status),
-          .dual_stack_vips =
-              std::min(count_dual_stack_vips(balancer->table()), status.applied_vips / 2)};
+          .dual_stack_vips = std::min<std::uint64_t>(balancer->table().dual_stack_count(),
+                                                     status.applied_vips / 2)};
 }
 
 }  // namespace muster::daemon

@@ -27,6 +27,8 @@ void VipAddresses::add(const VipLabel& label, std::set<Vip>& touched) {
              "the VIP is ignored because " + std::string{reason} +
                  "; use a named VIP or an unused address"});
   }
+  bool has_v4 = false;
+  bool has_v6 = false;
   for (const Vip& vip : vips_of(label)) {
     if (claims_.size() >= kMaxVips && !claims_.contains(vip)) {
       report_({"vip_limit", to_string(vip),
@@ -44,10 +46,13 @@ void VipAddresses::add(const VipLabel& label, std::set<Vip>& touched) {
            "several labels or static VIPs declare this VIP; only the first declaration is used"});
     }
     touched.insert(vip);
+    (vip.endpoint.address.is_v4() ? has_v4 : has_v6) = true;
   }
+  if (has_v4 && has_v6) dual_stack_.insert(label);
 }
 
 void VipAddresses::remove(const VipLabel& label, std::set<Vip>& touched) {
+  dual_stack_.erase(label);
   excluded_.erase(label);
   for (const Vip& vip : vips_of(label)) {
     const auto claims = claims_.find(vip);

@@ -57,6 +57,8 @@ class VipAddresses {
   /// `vip` must be declared.
   const Declaration& owner(const Vip& vip) const { return *claims_.at(vip).begin()->second; }
   std::size_t size() const noexcept { return claims_.size(); }
+  /// Counts the labels that have both an IPv4 and an IPv6 address.
+  std::size_t dual_stack_count() const noexcept { return dual_stack_.size(); }
   /// Returns the declared VIPs, sorted.
   std::vector<Vip> vips() const;
   /// Returns the declared VIPs of the labels with this address or name, sorted. The name may omit
@@ -95,6 +97,7 @@ class VipAddresses {
   std::map<VipName, std::vector<IpAddress>> former_;
   std::map<Vip, std::map<ClaimKey, const Declaration*>> claims_;  // no inner map is empty
   std::set<VipLabel> excluded_;                                   // by kMaxVips
+  std::set<VipLabel> dual_stack_;
 };
 
 }  // namespace muster::lb

@@ -145,6 +145,7 @@ class VipTable final : private BackendHealth::Declarations {
     return addresses_.vips_of_host(host);
   }
   std::size_t size() const noexcept { return addresses_.size(); }
+  std::size_t dual_stack_count() const noexcept { return addresses_.dual_stack_count(); }
 
   std::vector<Problem> take_problems();
 

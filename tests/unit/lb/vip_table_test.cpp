@@ -106,6 +106,23 @@ TEST_CASE("a named VIP appears with its allocation and serves each family on its
   CHECK(table.desired(tcp("11.0.0.1:80"))->name == "web.marathon");
 }
 
+TEST_CASE("the count of dual-stack VIPs follows tasks and allocations") {
+  VipTable table;
+  const Task one = task("1", {named("web.marathon", 80)}, {"192.168.0.1:31000", "[fd00::1]:31000"});
+  const auto both = allocation("web.marathon", "11.0.0.1", "fd01:c::1");
+  table.apply(tasks({added(one)}));
+  table.apply(allocations({added(both)}));
+  CHECK(table.dual_stack_count() == 1);
+  SUBCASE("the task ends") {
+    table.apply(tasks({removed(one)}));
+  }
+  SUBCASE("the name loses its IPv6 address") {
+    table.apply(allocations({changed(both, allocation("web.marathon", "11.0.0.1"))}));
+    CHECK(table.size() == 1);
+  }
+  CHECK(table.dual_stack_count() == 0);
+}
+
 TEST_CASE("what runs outside of Mesos shares its VIP with no task, and tasks have it alone") {
   VipTable table;
   const auto db = [](const char* framework, const char* backend) {
