@@ -28,6 +28,14 @@ struct Installation {
   }
 };
 
+TEST_CASE_FIXTURE(Installation, "a configuration file can have 1 MiB") {
+  const std::string comment(std::size_t{1} << 20, '#');
+  add("large.toml", comment);
+  CHECK(error().empty());
+  add("large.toml", comment + '#');
+  CHECK(error().find("1 MiB") != std::string::npos);
+}
+
 TEST_CASE_FIXTURE(Installation, "conf.d: tables merge, and later values and overrides win") {
   add("20-b.toml", "dns.workers = 4\ndns.upstreams = [\"10.0.0.2\"]\n");
   add("10-a.toml", "[dns]\nworkers = 3\nupstreams = [\"10.0.0.1\", \"10.0.0.3\"]\n");

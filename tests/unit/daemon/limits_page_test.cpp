@@ -15,6 +15,7 @@
 
 #include <doctest/doctest.h>
 
+#include "base/app.hpp"
 #include "base/probe_schedule.hpp"
 #include "cluster/core/cluster.hpp"
 #include "cluster/core/external.hpp"
@@ -90,8 +91,11 @@ constexpr Line kLines[] = {
      "a VIP that there was no room for is served once there is"},
     {"VIPs per task", cluster::kMaxVipsPerPort, 0,
      "a task has so many VIPs and no more, since all share the room for them"},
-    {"Task record size", cluster::kMaxTaskBytes, 0,
+    {"Data of one task", cluster::kMaxTaskBytes, 0,
      "a task's record has 64 KB and not an octet more"},
+    {"Configuration file", std::size_t{1} << 20, 0, "a configuration file can have 1 MiB"},
+    {"Ingress labels", kMaxEdgeLabel, kMaxEdgeLabels,
+     "an overlong edge label is marked as truncated, and too many labels become one marker"},
     {"Drained and undrained tasks", cluster::kMaxDrains, 0,
      "drains above the limit are refused, and existing ones can still be undone"},
     {"Open connections that `least_connections` counts with `nft`, per node and address family",
