@@ -51,7 +51,7 @@ check_namespaces() {
     echo "    The demo will serve DNS, the list of VIPs, the status page and metrics from a recorded state. No connection is balanced."
     echo "    $namespace_remedy"
   elif [ -n "$is_rootless" ]; then
-    echo "    It can, in a user namespace. The demo leaves out network policy, which needs root on the host."
+    echo "    It can, in a user namespace. The demo skips network policy, which needs root on the host."
   else
     echo "    It can."
   fi

@@ -55,7 +55,7 @@ show_features() {
   if [ -z "$is_rootless" ]; then
     show_policy
   else
-    heading "Network policy: left out, because it needs root on the host"
+    heading "Network policy: skipped, because it needs root on the host"
   fi
   show_health_checks
   show_slow_task

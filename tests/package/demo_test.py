@@ -139,4 +139,4 @@ def test_load_continues_until_its_file_is_removed(namespaces, directory):
 
 def test_ordinary_user_passes_every_step(clone):
     done = run_once(clone, *AS_USER)
-    assert done.returncode == 0 and "Network policy: left out" in done.stdout, done.stdout + done.stderr
+    assert done.returncode == 0 and "Network policy: skipped" in done.stdout, done.stdout + done.stderr

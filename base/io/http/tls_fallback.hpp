@@ -28,7 +28,7 @@ class TlsFallback {
   /// `asker` must outlive this object.
   explicit TlsFallback(Asker& asker) : asker_{asker} {}
 
-  /// Like Asker::ask(). HttpSession::url() tells which URL has responded.
+  /// Like Asker::ask(). HttpSession::url() returns the URL that has responded.
   boost::asio::awaitable<Result<Asker::Answer, Failure>> ask(Server server, HttpRequest request);
   /// Returns true if the last request to this server used plain HTTP, and succeeded.
   bool is_plain(const Url& plain) const { return next_tls_attempt_.contains(plain); }
