@@ -5,6 +5,7 @@
 
 #include "base/text.hpp"
 #include "daemon/http/responses.hpp"
+#include "lb/core/vip_table.hpp"
 
 namespace muster::daemon {
 namespace {
