@@ -28,7 +28,7 @@ muster_library(base::firewall
 
 pkg_check_modules(CARES REQUIRED IMPORTED_TARGET libcares)
 muster_library(base::io
-  HEADERS io/async.hpp io/backend_prober.hpp io/run_both.hpp io/bulk.hpp io/cluster_parts.hpp io/cpu_time.hpp io/either.hpp io/exceptions.hpp io/host_cache.hpp io/large_pages.hpp io/log_once.hpp io/named_pool.hpp io/periodic.hpp io/random.hpp io/resolver.hpp io/snapshot.hpp
+  HEADERS io/async.hpp io/backend_prober.hpp io/background_job.hpp io/run_both.hpp io/bulk.hpp io/cluster_parts.hpp io/cpu_time.hpp io/either.hpp io/exceptions.hpp io/host_cache.hpp io/large_pages.hpp io/log_once.hpp io/named_pool.hpp io/periodic.hpp io/random.hpp io/resolver.hpp io/snapshot.hpp
     io/task_group.hpp io/to_asio.hpp io/token.hpp io/users.hpp io/capabilities.hpp io/worker.hpp
   SOURCES io/async.cpp io/backend_prober.cpp io/bulk.cpp io/either.cpp io/exceptions.cpp io/host_cache.cpp io/large_pages.cpp io/log_once.cpp io/named_pool.cpp io/periodic.cpp io/random.cpp io/resolver.cpp io/task_group.cpp io/users.cpp io/capabilities.cpp io/worker.cpp
   DEPENDS muster::base::netlink Threads::Threads spdlog::spdlog PkgConfig::CARES)
