@@ -7,6 +7,7 @@
 #include <boost/asio/post.hpp>
 
 #include "base/io/bulk.hpp"
+#include "daemon/gossip/record_sink.hpp"
 #include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
@@ -15,39 +16,17 @@ namespace {
 constexpr std::size_t kInboxSlice = 500;  // records; about 10 ms of work
 static_assert(cluster::kMaxVips <= gossip::kMaxShardRecords, "all VIPs are in one shard");
 
-std::vector<gossip::RecordWrite> encode_records(std::vector<cluster::RecordWrite> records) {
-  std::vector<gossip::RecordWrite> encoded;
-  encoded.reserve(records.size());
-  for (cluster::RecordWrite& record : records) {
-    encoded.push_back({cluster::to_octets(record.shard), cluster::to_octets(record.key),
-                       std::move(record.value)});
-  }
-  return encoded;
-}
-
 }  // namespace
 
-void Replicator::write(gossip::Node& node, cluster::OwnShards shards) {
-  for (const cluster::ShardId& shard : shards.take) node.own(cluster::to_octets(shard));
-  if (!shards.writes.empty()) node.publish(encode_records(std::move(shards.writes)));
-  for (const cluster::ShardId& shard : shards.leave) node.disown(cluster::to_octets(shard));
-}
-
 void Replicator::flush(gossip::Node& node) {
-  cluster::Cluster& cluster = state_.cluster();
-  if (auto records = cluster.take_writes(); !records.empty()) {
-    node.publish(encode_records(std::move(records)));
-  }
-  write(node, cluster.take_own());
-  for (const Attachment& attached : owners_) write(node, attached.owner->take_writes());
-  if (auto claims = cluster.take_claims(); !claims.empty()) {
-    spdlog::info(
-        "cluster: {} VIP addresses assigned on this node differ from the cluster state; reporting "
-        "them to the publisher",
-        claims.size());
-    node.offer(cluster::to_octets(cluster::ShardId{cluster::ShardKind::claims, {}}),
-               encode_records(std::move(claims)));
-  }
+  const std::size_t claims = flush_cluster(node, state_.cluster(), [&] {
+    for (const Attachment& attached : owners_) write_own(node, attached.owner->take_writes());
+  });
+  if (claims == 0) return;
+  spdlog::info(
+      "cluster: {} VIP addresses assigned on this node differ from the cluster state; reporting "
+      "them to the publisher",
+      claims);
 }
 
 /// Returns owners_.size() for the kinds of the cluster state.
@@ -98,8 +77,8 @@ void Replicator::apply_slice() {
 }
 
 void Replicator::on_shard_lost(const std::string& encoded_shard) {
-  const auto shard = cluster::parse_shard(encoded_shard);
-  if (!shard || shard->kind == cluster::ShardKind::drain) return;
+  const auto shard = parse_lost_shard(encoded_shard);
+  if (!shard) return;
   const std::size_t index = owner_index(shard->kind);
   if (index < owners_.size() && owners_[index].owner->lost(*shard)) return;
   log_once_.warn("cluster: another node is also publishing the tasks of Mesos agent " +

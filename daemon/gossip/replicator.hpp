@@ -33,7 +33,6 @@ class Replicator {
 
   /// Sends the pending records of all owners.
   void flush(gossip::Node& node);
-  static void write(gossip::Node& node, cluster::OwnShards shards);
   /// Queues replicated records. They are applied in order, in slices. `on_start` runs after all
   /// earlier records and before these, even if there are none.
   void receive(std::vector<gossip::RecordWrite> records, std::function<void()> on_start = {});

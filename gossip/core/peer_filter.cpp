@@ -50,6 +50,18 @@ std::map<std::string, std::string> tags_of(const Profile& profile) {
   return tags;
 }
 
+Member to_member(const MemberRecord& record) {
+  Member member;
+  member.id = record.head.uid.id();
+  member.status = record.head.status;
+  member.epoch = record.head.epoch;
+  member.endpoints = record.profile->endpoints;
+  member.agent = AgentId{record.profile->agent};
+  member.agent_endpoint = record.profile->agent_endpoint;
+  member.metadata = tags_of(*record.profile);
+  return member;
+}
+
 bool apply_rule(const AccessRule& rule, const Profile& own, const Profile& peer) {
   const auto [peer_provenance, peer_replica] = extra_tags(peer);
   return rule(replica_tag(own), peer_replica, peer_provenance);

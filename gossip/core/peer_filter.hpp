@@ -18,6 +18,8 @@ static_assert(kRegularTags.size() <= kMaxMetadata, "other nodes reject a profile
 void set_tags(Profile& profile, const std::map<std::string, std::string>& tags);
 /// The inverse of set_tags(). It omits empty kExtraTags.
 std::map<std::string, std::string> tags_of(const Profile& profile);
+/// Converts a record to the type that the other features use.
+Member to_member(const MemberRecord& record);
 
 /// Decides whether a node accepts a peer's records, given the tag "replica" of both and the peer's
 /// tag "provenance". A missing tag is empty. It runs on the gossip thread.

@@ -102,19 +102,6 @@ struct World final : Feed {
   }
 };
 
-inline Member member_of(const gossip::MemberRecord& record) {
-  Member member;
-  member.id = record.head.uid.id();
-  member.status = record.head.status;
-  member.epoch = record.head.epoch;
-  member.endpoints = record.profile->endpoints;
-  member.metadata = gossip::tags_of(*record.profile);
-  return member;
-}
-inline Member member_of(const gossip::MemberTable::Entry& entry) {
-  return member_of(gossip::MemberRecord{entry.head(), entry.profile});
-}
-
 /// The control thread of one daemon.
 struct Seat {
   explicit Seat(const cluster::ClusterOptions& options) : cluster{options} {}
