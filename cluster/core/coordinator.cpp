@@ -4,24 +4,32 @@
 #include <utility>
 
 namespace muster::cluster {
+namespace {
 
-bool Coordinator::affects_roles(std::span<const Member> changed) {
-  return std::ranges::any_of(changed, [](const Member& member) {
-    const auto role = member.tag(kRoleKey);
-    return member.status != MemberStatus::alive || (role && role != to_string(Role::follower));
-  });
+bool affects_roles(const Member& member) {
+  const auto role = member.tag(kRoleKey);
+  return member.status != MemberStatus::alive || (role && role != to_string(Role::follower));
 }
 
-void Coordinator::elect(std::span<const Member> members, TimePoint now) {
-  perform(participant_.decide(members, reaches_master(), io_.silent_peers(), now));
+}  // namespace
+
+void Coordinator::on_tick(TimePoint now) {
+  elect(now);
 }
 
-void Coordinator::on_superseded(std::span<const Member> members, TimePoint now) {
-  perform(participant_.superseded(members, reaches_master(), io_.silent_peers(), now));
+bool Coordinator::on_members_changed(std::span<const Member> changed, TimePoint now) {
+  if (std::ranges::none_of(changed, affects_roles)) return false;
+  elect(now);
+  return true;
 }
 
-void Coordinator::on_leader_response(const MesosLeader& leader) {
+void Coordinator::on_superseded(TimePoint now) {
+  perform(participant_.superseded(*io_.members(), reaches_master(), io_.silent_peers(), now));
+}
+
+void Coordinator::on_leader_response(const MesosLeader& leader, TimePoint now) {
   perform(participant_.leader_queried(leader));
+  elect(now);
 }
 
 bool Coordinator::admit(const Observation& observation, const MesosLeader& leader, TimePoint now) {
@@ -30,6 +38,13 @@ bool Coordinator::admit(const Observation& observation, const MesosLeader& leade
       participant_.admit(observation, leader, now, steps, io_.master_session().hides_tasks);
   perform(std::move(steps));
   return is_admitted;
+}
+
+void Coordinator::elect(TimePoint now) {
+  const auto members = io_.members();
+  participant_.set_seeds(io_.seeds());
+  perform(participant_.decide(*members, reaches_master(), io_.silent_peers(), now));
+  io_.after_election(*members);
 }
 
 bool Coordinator::reaches_master() const {

@@ -5,6 +5,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "base/member.hpp"
 #include "base/mesos_leader.hpp"
@@ -28,8 +29,14 @@ class CoordinatorIo {
   CoordinatorIo& operator=(const CoordinatorIo&) = delete;
   virtual ~CoordinatorIo() = default;
 
+  /// Returns all members, including this node. Never null.
+  virtual std::shared_ptr<const std::vector<Member>> members() const = 0;
+  /// See LeaderChoice::set_seeds().
+  virtual std::vector<Endpoint> seeds() const = 0;
   /// See Standing::Self::silent_peers.
   virtual unsigned silent_peers() const = 0;
+  /// Called after each election, with the members that took part.
+  virtual void after_election(const std::vector<Member>& members) = 0;
 
   // The gossip node must carry out these calls in their order.
   virtual void stop_publishing() = 0;
@@ -56,27 +63,28 @@ class CoordinatorIo {
   virtual void dispose(std::shared_ptr<void> object) = 0;
 };
 
-/// Passes events to a Participant, and carries out the resulting Steps.
+/// Decides when a Participant holds an election, and carries out the resulting Steps. The daemon
+/// and the simulation only report events.
 class Coordinator {
  public:
-  /// The longest time between two calls of elect().
-  static constexpr Duration kElectionInterval{500};
+  static constexpr Duration kTickInterval{500};
 
   Coordinator(Participant& participant, CoordinatorIo& io) : participant_{participant}, io_{io} {}
 
-  /// Returns true if these changed members require a call of elect(). An election visits all
-  /// members, so it is skipped if only live followers have changed.
-  static bool affects_roles(std::span<const Member> changed);
-
-  void elect(std::span<const Member> members, TimePoint now);
+  /// Call it at the start, and then every kTickInterval.
+  void on_tick(TimePoint now);
+  /// Returns true if the changes caused an election. An election visits all members, so it is
+  /// skipped if only live followers have changed.
+  bool on_members_changed(std::span<const Member> changed, TimePoint now);
   /// Call it when another node publishes under a higher term.
-  void on_superseded(std::span<const Member> members, TimePoint now);
-  /// The leader is unknown if the query failed. Call elect() afterwards.
-  void on_leader_response(const MesosLeader& leader);
+  void on_superseded(TimePoint now);
+  /// The leader is unknown if the query failed.
+  void on_leader_response(const MesosLeader& leader, TimePoint now);
   /// Returns true if the Cluster should apply this observation of `leader`.
   bool admit(const Observation& observation, const MesosLeader& leader, TimePoint now);
 
  private:
+  void elect(TimePoint now);
   bool reaches_master() const;
   void perform(Steps steps);
 

@@ -96,7 +96,7 @@ class GossipModule final : public Module, private cluster::CoordinatorIo {
   /// Returns the input of the last health check, or null without gossip.
   const GossipHealth* health() const noexcept { return enabled() ? &health_ : nullptr; }
   /// Returns all members, without the role tags of nodes that may not publish. Never null.
-  gossip::MemberList members() const;
+  gossip::MemberList members() const override;
   /// Returns all members with unverified role tags. The pointer changes only with the list.
   gossip::MemberList advertised_members() const;
   /// Returns the live members that advertise the tag.
@@ -123,14 +123,15 @@ class GossipModule final : public Module, private cluster::CoordinatorIo {
   Tags metadata() const;
   void advertise_agent_id();
   void tick();
-  void elect();
   asio::awaitable<void> run_leader_queries();
   void update_status(const std::vector<Member>& members);
   void on_members(const std::vector<Member>& changed);
   void record_member_changes(const std::vector<Member>& changed);
 
   // cluster::CoordinatorIo
+  std::vector<Endpoint> seeds() const override;
   unsigned silent_peers() const override { return node_->silent_peers(); }
+  void after_election(const std::vector<Member>& members) override;
   void stop_publishing() override;
   void discard_foreign_shards() override;
   void discard_published_shards() override;

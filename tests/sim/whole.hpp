@@ -112,7 +112,7 @@ struct Seat {
   std::deque<std::function<void()>> callbacks;  // of gossip::Node, in their order
   std::optional<Observation> told;              // what its agent said last
   TimePoint next_poll{};
-  TimePoint next_election{};
+  TimePoint next_tick{};
   bool observing = false;
   bool anew = true;
   bool querying = false;
@@ -168,9 +168,7 @@ class Whole {
 
   void queue_callbacks(std::size_t i, gossip::Effects& fx);
   void queue_records(std::size_t i, Seat& seat, std::vector<gossip::RecordWrite> records);
-  std::vector<Member> members(std::size_t i) const;
   void turn(std::size_t i, Seat& seat);
-  void elect(std::size_t i, Seat& seat);
   void hear_master(std::size_t i, Seat& seat);
   void hear_agent(std::size_t i, Seat& seat);
   void work(std::size_t i, Seat& seat);
