@@ -81,6 +81,8 @@ void Kernel::renew_sources() {
 }
 
 std::unique_ptr<Driver> Kernel::retire() {
+  // The worker may destroy a retired Kernel, so no job may still be running.
+  sample_job_.abandon();
   return std::exchange(driver_, nullptr);
 }
 
@@ -176,7 +178,7 @@ void Kernel::settle() {
   }
   if (std::exchange(rules_were_missing_, false)) tcp_flush_wanted_ = true;
   flush_untranslated_tcp();
-  if (driver_->needs_samples() && !sample_due_ && !sampling_) {
+  if (driver_->needs_samples() && !sample_due_ && !sample_job_.is_running()) {
     last_sample_ = Clock::now();
     start_sample();
   }
@@ -184,21 +186,16 @@ void Kernel::settle() {
 
 void Kernel::start_sample() {
   sample_due_.reset();
-  sampling_ = true;
-  asio::post(worker_, [&driver = *driver_, weak = weak_from_this(), control = shared_.control] {
-    const auto cpu_start = thread_cpu_time();
-    auto samples = driver.sample_connections();
-    asio::post(control,
-               [weak, samples = std::move(samples), cpu_time = thread_cpu_time() - cpu_start] {
-                 if (const auto self = weak.lock()) self->finish_sample(samples, cpu_time);
-               });
-  });
+  sample_job_.start(
+      worker_, [&driver = *driver_] { return driver.sample_connections(); },
+      [this](const Result<ConnectionSamples>& samples, BackgroundJob::Cost cost) {
+        finish_sample(samples, cost.cpu);
+      });
 }
 
 void Kernel::finish_sample(const Result<ConnectionSamples>& samples,
                            std::chrono::nanoseconds cpu_time) {
-  sampling_ = false;
-  if (retired() || !driver_->needs_samples()) return;
+  if (!driver_->needs_samples()) return;
   if (!samples) {
     error("read");
     shared_.log.warn(

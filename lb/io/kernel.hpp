@@ -13,6 +13,7 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "base/exponential_delay.hpp"
+#include "base/io/background_job.hpp"
 #include "base/io/log_once.hpp"
 #include "lb/core/vip_table.hpp"
 #include "lb/io/balancer.hpp"
@@ -203,7 +204,7 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   bool rules_were_missing_ = false;     // so connections to VIPs may have begun without translation
   std::optional<TimePoint> flush_due_;  // the end of the pause after a flush
   std::optional<TimePoint> sample_due_;  // unset during a sample, and without least_connections
-  bool sampling_ = false;
+  BackgroundJob sample_job_{shared_.control};
   TimePoint last_sample_{};
   std::size_t reweighed_slots_ = 0;  // since on_counts_due()
 };
