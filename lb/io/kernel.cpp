@@ -83,6 +83,7 @@ void Kernel::renew_sources() {
 std::unique_ptr<Driver> Kernel::retire() {
   // The worker may destroy a retired Kernel, so no job may still be running.
   sample_job_.abandon();
+  tcp_flush_job_.abandon();
   return std::exchange(driver_, nullptr);
 }
 
@@ -246,22 +247,17 @@ bool Kernel::is_in_vip_range(const Vip& vip) const {
 
 /// Each flush reads the whole conntrack table, so the requests during one share the next.
 void Kernel::flush_untranslated_tcp() {
-  if (flushing_tcp_ || !std::exchange(tcp_flush_wanted_, false)) return;
-  flushing_tcp_ = true;
-  asio::post(worker_, [&driver = *driver_, weak = weak_from_this(), control = shared_.control,
-                       vips = shared_.table.vips()] {
-    asio::post(control, [weak, deleted = driver.flush_untranslated_tcp(vips)] {
-      const auto self = weak.lock();
-      if (!self || self->retired()) return;
-      self->flushing_tcp_ = false;
-      self->flush_untranslated_tcp();
-      if (deleted) return;
-      const ErrorCode cause = deleted.error();
-      if (netlink::is_passing(cause)) self->rules_were_missing_ = true;  // retry after an update
-      self->error("conntrack");
-      self->shared_.log.warn(
-          self->line("cannot flush untranslated connections: " + cause.message()));
-    });
+  if (tcp_flush_job_.is_running() || !std::exchange(tcp_flush_wanted_, false)) return;
+  auto flush_flows = [&driver = *driver_, vips = shared_.table.vips()] {
+    return driver.flush_untranslated_tcp(vips);
+  };
+  tcp_flush_job_.start(worker_, std::move(flush_flows), [this](const Result<std::size_t>& deleted) {
+    flush_untranslated_tcp();
+    if (deleted) return;
+    const ErrorCode cause = deleted.error();
+    if (netlink::is_passing(cause)) rules_were_missing_ = true;  // retry after an update
+    error("conntrack");
+    shared_.log.warn(line("cannot flush untranslated connections: " + cause.message()));
   });
 }
 

@@ -199,7 +199,7 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   TimePoint last_foreign_{};  // when the latest foreign change was, or will be, answered
   bool has_unconfirmed_change_ = false;
   bool flushing_ = false;
-  bool flushing_tcp_ = false;
+  BackgroundJob tcp_flush_job_{shared_.control};
   bool tcp_flush_wanted_ = false;
   bool rules_were_missing_ = false;     // so connections to VIPs may have begun without translation
   std::optional<TimePoint> flush_due_;  // the end of the pause after a flush
