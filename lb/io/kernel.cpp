@@ -7,7 +7,6 @@
 
 #include <boost/asio/post.hpp>
 
-#include "base/io/cpu_time.hpp"
 #include "base/io/netlink.hpp"
 #include "lb/io/kernel/removed_slots.hpp"
 
@@ -84,6 +83,7 @@ std::unique_ptr<Driver> Kernel::retire() {
   // The worker may destroy a retired Kernel, so no job may still be running.
   sample_job_.abandon();
   tcp_flush_job_.abandon();
+  flush_job_.abandon();
   return std::exchange(driver_, nullptr);
 }
 
@@ -327,36 +327,30 @@ void Kernel::flush() {
   flush_due_.reset();  // who flushes now says when again
   // What is to be kept is known only now, and not at all while the record is in doubt: then
   // settle() comes here again.
-  if (flushing_ || !programmer_.knows_kernel()) return;
+  if (flush_job_.is_running() || !programmer_.knows_kernel()) return;
   std::vector<Prefix> vip_ranges;
   for (const auto& range : {shared_.range_v4, shared_.range_v6}) {
     if (range) vip_ranges.push_back(*range);
   }
   const auto stale = programmer_.take_stale(std::move(vip_ranges));
   if (!stale) return;
-  flushing_ = true;
-  asio::post(worker_,
-             [&driver = *driver_, weak = weak_from_this(), control = shared_.control, stale] {
-               const auto cpu_start = thread_cpu_time();
-               Flushed flushed;
-               // Clients first: one that is remembered would take its next flow to the backend that
-               // has left.
-               if (!stale->clients.keep().empty()) {
-                 flushed.clients = driver.forget_clients(stale->clients);
-               }
-               if (!stale->udp.keep().empty() || !stale->udp.swept_ranges().empty()) {
-                 flushed.udp = driver.flush_udp(stale->udp);
-               }
-               flushed.cpu_time = thread_cpu_time() - cpu_start;
-               asio::post(control, [weak, flushed, stale] {
-                 if (const auto self = weak.lock()) self->flushed(flushed, *stale);
-               });
-             });
+  const auto flush_stale = [&driver = *driver_, stale] {
+    Flushed flushed;
+    // Clients first: one that is remembered would take its next flow to the backend that has left.
+    if (!stale->clients.keep().empty()) flushed.clients = driver.forget_clients(stale->clients);
+    if (!stale->udp.keep().empty() || !stale->udp.swept_ranges().empty()) {
+      flushed.udp = driver.flush_udp(stale->udp);
+    }
+    return flushed;
+  };
+  flush_job_.start(worker_, flush_stale,
+                   [this, stale](const Flushed& result, BackgroundJob::Cost cost) {
+                     flushed(result, *stale, cost.cpu);
+                   });
 }
 
-void Kernel::flushed(const Flushed& result, const Programmer::Stale& stale) {
-  if (retired()) return;
-  flushing_ = false;
+void Kernel::flushed(const Flushed& result, const Programmer::Stale& stale,
+                     std::chrono::nanoseconds cpu_time) {
   bool again = false;
   const auto count = [&](const Result<std::size_t>& done, prometheus::Counter& counter) {
     if (done) return counter.Increment(static_cast<double>(*done));
@@ -370,7 +364,7 @@ void Kernel::flushed(const Flushed& result, const Programmer::Stale& stale) {
   if (!optional) count(result.udp, shared_.metrics.flushed);
   count(result.clients, shared_.metrics.clients);
   if (again) programmer_.give_back(stale);
-  const auto pause = std::chrono::floor<Duration>(result.cpu_time * kFlushPause);
+  const auto pause = std::chrono::floor<Duration>(cpu_time * kFlushPause);
   flush_due_ = Clock::now() + (again ? kFlushRetry : std::min(pause, kMaxFlushPause));
   wake();
 }

@@ -142,7 +142,6 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   struct Flushed {
     Result<std::size_t> udp = std::size_t{0};
     Result<std::size_t> clients = std::size_t{0};
-    std::chrono::nanoseconds cpu_time{0};
   };
 
   bool holds_all() const { return programmer_.knows_kernel() && programmer_.quarantined() == 0; }
@@ -156,7 +155,8 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   void flush();
   bool is_in_vip_range(const Vip& vip) const;
   void flush_untranslated_tcp();
-  void flushed(const Flushed& result, const Programmer::Stale& stale);
+  void flushed(const Flushed& result, const Programmer::Stale& stale,
+               std::chrono::nanoseconds cpu_time);
   static ReadResult read(Driver& driver);
   static void bring_back(std::shared_ptr<Kernel> kernel, ReadResult read, std::uint64_t epoch,
                          bool exclusive);
@@ -198,7 +198,7 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   Duration foreign_pause_{0};
   TimePoint last_foreign_{};  // when the latest foreign change was, or will be, answered
   bool has_unconfirmed_change_ = false;
-  bool flushing_ = false;
+  BackgroundJob flush_job_{shared_.control};
   BackgroundJob tcp_flush_job_{shared_.control};
   bool tcp_flush_wanted_ = false;
   bool rules_were_missing_ = false;     // so connections to VIPs may have begun without translation
