@@ -14,6 +14,7 @@
 
 #include <boost/asio/steady_timer.hpp>
 
+#include "base/io/background_job.hpp"
 #include "base/io/named_pool.hpp"
 #include "lb/core/burst_buffer.hpp"
 #include "lb/io/balancer.hpp"
@@ -91,7 +92,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   bool work_posted_ = false;
   bool defers_tables_ = false;             // the kernel has none, and saved VIPs may follow
   std::optional<TimePoint> change_began_;  // first change not in the kernel yet
-  bool retiring_ = false;                  // another driver's things are being looked at
+  BackgroundJob retire_job_{control_};     // another driver's things are being looked at
   bool retired_once_ = false;
   bool has_programmed_state_ = false;
 
