@@ -105,7 +105,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   std::shared_ptr<Kernel> host_;  // the node's own
   std::shared_ptr<CounterReader> counters_;
   std::shared_ptr<Namespaces> namespaces_;  // null: no folders are named
-  std::shared_ptr<ForwardRules> forward_rules_;
+  std::unique_ptr<ForwardRules> forward_rules_;
 };
 
 /// The node's own namespace: what it does beside what every kernel does.

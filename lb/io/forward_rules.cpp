@@ -4,8 +4,6 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include <boost/asio/post.hpp>
-
 #include "base/text.hpp"
 
 namespace muster::lb {
@@ -21,7 +19,7 @@ constexpr Duration kInspectInterval{2000};
 
 void ForwardRules::reconcile(bool force) {
   const Shared& shared = context_.shared;
-  if (running_) return;
+  if (job_.is_running()) return;
   if (!context_.host.programmer().knows_kernel())
     return due_.reset();  // retried after the first read
   forward::Acceptance acceptance;
@@ -41,17 +39,14 @@ void ForwardRules::reconcile(bool force) {
   }
   if (!force && accepted_ == acceptance) return;
   accepted_ = acceptance;
-  running_ = true;
   due_.reset();
   last_run_ = Clock::now();
-  asio::post(context_.worker,
-             [weak = weak_from_this(), control = shared.control, &driver = context_.host.driver(),
-              acceptance = std::move(acceptance)] {
-               const auto outcome = driver.keep_forward(acceptance);
-               asio::post(control, [weak, outcome] {
-                 if (const auto self = weak.lock()) self->on_reconciled(outcome);
-               });
-             });
+  job_.start(
+      context_.worker,
+      [&driver = context_.host.driver(), acceptance = std::move(acceptance)] {
+        return driver.keep_forward(acceptance);
+      },
+      [this](const Result<ForwardOutcome>& outcome) { on_reconciled(outcome); });
 }
 
 void ForwardRules::schedule() {
@@ -68,7 +63,6 @@ void ForwardRules::tick(TimePoint now) {
 
 void ForwardRules::on_reconciled(const Result<ForwardOutcome>& outcome) {
   Shared& shared = context_.shared;
-  running_ = false;
   context_.wake();
   if (!outcome) {
     shared.metrics.error("forward");

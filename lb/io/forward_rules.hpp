@@ -1,7 +1,6 @@
 #pragma once
 
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -9,13 +8,14 @@
 
 #include <boost/asio/thread_pool.hpp>
 
+#include "base/io/background_job.hpp"
 #include "lb/io/kernel.hpp"
 
 namespace muster::lb {
 
 /// Maintains the rules that make other programs' firewalls accept forwarded VIP traffic. Use it
-/// only on the control thread, and own it with a shared_ptr.
-class ForwardRules : public std::enable_shared_from_this<ForwardRules> {
+/// only on the control thread.
+class ForwardRules {
  public:
   struct Context {
     Shared& shared;
@@ -33,7 +33,7 @@ class ForwardRules : public std::enable_shared_from_this<ForwardRules> {
   /// Schedules a rate-limited reconcile().
   void schedule();
   void tick(TimePoint now);
-  std::optional<TimePoint> next_due() const { return running_ ? std::nullopt : due_; }
+  std::optional<TimePoint> next_due() const { return job_.is_running() ? std::nullopt : due_; }
   /// The firewall chains that drop forwarded packets by default.
   const std::vector<std::string>& dropping() const noexcept { return dropping_; }
   /// Why the last run could not apply the rules for lb.outside, or an empty string.
@@ -44,7 +44,7 @@ class ForwardRules : public std::enable_shared_from_this<ForwardRules> {
 
   Context context_;
   std::optional<forward::Acceptance> accepted_;  // the traffic of the last run
-  bool running_ = false;
+  BackgroundJob job_{context_.shared.control};
   std::optional<TimePoint> due_;
   TimePoint last_run_{};
   std::vector<std::string> dropping_;
