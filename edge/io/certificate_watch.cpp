@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include <boost/asio/post.hpp>
-
 #include "base/io/state_file.hpp"
 #include "metrics/instruments.hpp"
 
@@ -12,12 +10,28 @@ namespace {
 
 constexpr std::size_t kMaxReportBytes = std::size_t{16} << 20;
 
+struct ReportFiles {
+  std::string text;
+  bool is_missing = false;
+  bool has_failed = false;
+};
+
+ReportFiles read_report_files(const std::filesystem::path& directory) {
+  ReportFiles files;
+  const auto bytes = read_file(directory / certs::kReportFile, kMaxReportBytes);
+  if (bytes) files.text.assign(reinterpret_cast<const char*>(bytes->data()), bytes->size());
+  files.is_missing = !bytes && bytes.error() == boost::system::errc::no_such_file_or_directory;
+  std::error_code ignored;
+  files.has_failed = std::filesystem::exists(directory / certs::kFailureFile, ignored);
+  return files;
+}
+
 }  // namespace
 
 CertificateWatch::CertificateWatch(boost::asio::any_io_executor control,
                                    boost::asio::thread_pool& disk, std::filesystem::path directory,
                                    prometheus::Registry& registry, std::function<void()> on_change)
-    : control_{std::move(control)},
+    : read_job_{std::move(control)},
       disk_{disk},
       directory_{std::move(directory)},
       on_change_{std::move(on_change)},
@@ -26,21 +40,12 @@ CertificateWatch::CertificateWatch(boost::asio::any_io_executor control,
           "Expiry time of an ingress TLS certificate, in seconds since the Unix epoch")} {}
 
 void CertificateWatch::refresh() {
-  if (std::exchange(reading_, true)) return;
-  boost::asio::post(disk_, [this, file = directory_ / certs::kReportFile] {
-    const auto bytes = read_file(file, kMaxReportBytes);
-    std::string text;
-    if (bytes) text.assign(reinterpret_cast<const char*>(bytes->data()), bytes->size());
-    const bool is_missing =
-        !bytes && bytes.error() == boost::system::errc::no_such_file_or_directory;
-    std::error_code ignored;
-    const bool has_failed = std::filesystem::exists(directory_ / certs::kFailureFile, ignored);
-    boost::asio::post(control_, [this, is_missing, has_failed, text = std::move(text)]() mutable {
-      reading_ = false;
-      is_missing_ = is_missing;
-      has_failed_ = has_failed;
-      update(std::move(text));
-    });
+  if (read_job_.is_running()) return;
+  auto read = [directory = directory_] { return read_report_files(directory); };
+  read_job_.start(disk_, std::move(read), [this](ReportFiles files) {
+    is_missing_ = files.is_missing;
+    has_failed_ = files.has_failed;
+    update(std::move(files.text));
   });
 }
 

@@ -11,6 +11,7 @@
 #include <prometheus/gauge.h>
 #include <prometheus/registry.h>
 
+#include "base/io/background_job.hpp"
 #include "edge/io/certs/report.hpp"
 
 namespace muster::edge {
@@ -37,11 +38,10 @@ class CertificateWatch {
  private:
   void update(std::string text);
 
-  boost::asio::any_io_executor control_;
+  BackgroundJob read_job_;
   boost::asio::thread_pool& disk_;
   const std::filesystem::path directory_;
   std::function<void()> on_change_;
-  bool reading_ = false;
   bool is_missing_ = false;
   bool has_failed_ = false;
   std::string text_;
