@@ -6,8 +6,6 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include <boost/asio/post.hpp>
-
 #include "base/io/periodic.hpp"
 #include "base/io/state_file.hpp"
 #include "base/io/task_group.hpp"
@@ -121,14 +119,13 @@ void MarathonModule::restore_results() {
 
 /// A failure is not reported here, because the cluster state is saved in the same directory.
 void MarathonModule::save_results() {
-  if (saved_results_.empty() || *is_saving_) return;
+  if (saved_results_.empty() || save_job_.is_running()) return;
   auto bytes = checks_.take_saved();
   if (!bytes) return;
-  *is_saving_ = true;
-  asio::post(runtime_.disk, [path = saved_results_, bytes = std::move(*bytes), busy = is_saving_] {
+  auto save = [path = saved_results_, bytes = std::move(*bytes)] {
     static_cast<void>(replace_file(path, bytes));
-    *busy = false;
-  });
+  };
+  save_job_.start(runtime_.disk, std::move(save), [] {});
 }
 
 void MarathonModule::release_held_tasks() {

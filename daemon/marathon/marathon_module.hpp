@@ -1,11 +1,11 @@
 #pragma once
 
-#include <atomic>
 #include <filesystem>
 #include <map>
 #include <memory>
 #include <optional>
 
+#include "base/io/background_job.hpp"
 #include "base/io/log_once.hpp"
 #include "cluster/core/task_gate.hpp"
 #include "cluster/core/unwanted_tasks.hpp"
@@ -87,7 +87,7 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   std::unique_ptr<cluster::Watch> election_;     // null without gossip or without a client
   MarathonStatus status_;                        // without the local client's part
   std::filesystem::path saved_results_;          // empty without a state directory
-  std::shared_ptr<std::atomic<bool>> is_saving_ = std::make_shared<std::atomic<bool>>(false);
+  BackgroundJob save_job_{runtime_.control()};
   metrics::GaugeFamily& reachable_ =
       metrics::gauge_family(runtime_.registry, "muster_marathon_reachable",
                             "1 while the querying node can reach this Marathon");
