@@ -455,7 +455,7 @@ void NetworkModule::write_files() {
   const network::NodeFile& node = node_file_;
   const bool changed = !saved_ || node != written_;
   if (config_.state.directory.empty() || (!changed && Clock::now() < next_file_check_)) return;
-  if (writing_) {
+  if (write_job_.is_running()) {
     write_pending_ = write_pending_ || changed;
     return;
   }
@@ -463,23 +463,21 @@ void NetworkModule::write_files() {
     state_.disk_error = problem;
     return;
   }
-  writing_ = true;
   written_ = node;
   saved_ = true;
   next_file_check_ = Clock::now() + kOverlayUpdateInterval / 2;
-  asio::post(runtime_.disk, [this, node, changed, subnets = allocations_,
-                             directory = config_.state.directory] {
+  auto write = [node, changed, subnets = allocations_, directory = config_.state.directory] {
     const auto done = write_overlay_files(directory, node, *subnets, changed);
-    asio::post(runtime_.control(), [this, error = done ? std::string{} : done.error().message()] {
-      writing_ = false;
-      state_.disk_error = error;
-      if (error.empty()) {
-        if (std::exchange(write_pending_, false)) write_files();
-        return;
-      }
-      saved_ = false;  // retry at the next update
-      log_once_.warn("network: cannot write the network files that new containers need: " + error);
-    });
+    return done ? std::string{} : done.error().message();
+  };
+  write_job_.start(runtime_.disk, std::move(write), [this](const std::string& error) {
+    state_.disk_error = error;
+    if (error.empty()) {
+      if (std::exchange(write_pending_, false)) write_files();
+      return;
+    }
+    saved_ = false;  // retry at the next update
+    log_once_.warn("network: cannot write the network files that new containers need: " + error);
   });
 }
 

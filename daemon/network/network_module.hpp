@@ -9,6 +9,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/steady_timer.hpp>
 
+#include "base/io/background_job.hpp"
 #include "base/io/log_once.hpp"
 #include "daemon/gossip/shard_owner.hpp"
 #include "daemon/network/container_settings.hpp"
@@ -103,7 +104,7 @@ class NetworkModule final : public Module, private ShardOwner {
   network::NodeFile node_file_;  // the latest contents for node.json; initially the previous run's
   network::NodeFile written_;
   bool saved_ = true;  // the allocations are saved or being saved
-  bool writing_ = false;
+  BackgroundJob write_job_{runtime_.control()};
   bool write_pending_ = false;  // the files changed during a write
   TimePoint next_file_check_{};
   LogOnce log_once_;
