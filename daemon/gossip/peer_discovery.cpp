@@ -5,7 +5,6 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 
 #include "base/io/token.hpp"
@@ -83,17 +82,17 @@ asio::awaitable<void> PeerDiscovery::run(gossip::Node& node, mesos::Observer* ob
 
 void PeerDiscovery::save_members(const gossip::Node& node) {
   const std::filesystem::path& directory = runtime_.config.state.directory;
-  if (saving_ || directory.empty()) return;  // jobs must not pile up behind a hung disk
+  // Jobs must not pile up behind a hung disk.
+  if (save_job_.is_running() || directory.empty()) return;
   auto members = node.last_members();
   if (members.empty() || members == saved_) return;
   saved_ = members;
-  saving_ = true;
-  asio::post(runtime_.disk, [this, directory, members = std::move(members)] {
+  auto save = [directory, members = std::move(members)] {
     if (!store_members(directory, members)) {
       spdlog::warn("gossip: cannot write {}", (directory / "members").string());
     }
-    asio::post(runtime_.context, [this] { saving_ = false; });
-  });
+  };
+  save_job_.start(runtime_.disk, std::move(save), [] {});
 }
 
 }  // namespace muster::daemon

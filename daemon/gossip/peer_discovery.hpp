@@ -4,6 +4,7 @@
 
 #include <boost/asio/awaitable.hpp>
 
+#include "base/io/background_job.hpp"
 #include "base/io/log_once.hpp"
 #include "daemon/runtime.hpp"
 #include "gossip/io/node.hpp"
@@ -38,7 +39,7 @@ class PeerDiscovery {
   std::vector<Endpoint> own_;
   std::vector<Endpoint> seeds_;
   std::vector<Endpoint> saved_;
-  bool saving_ = false;
+  BackgroundJob save_job_{runtime_.control()};
   bool join_failed_ = false;
   LogOnce log_once_;
 };
