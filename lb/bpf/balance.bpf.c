@@ -53,6 +53,15 @@ struct {
   __type(value, struct muster_bpf_peer);
 } dialled SEC(".maps");
 
+/* The first VIPs that these programs have balanced. While it contains no app's VIP, the daemon need
+ * not read the counters in `slots`. */
+struct {
+  __uint(type, BPF_MAP_TYPE_HASH);
+  __uint(max_entries, MUSTER_BPF_MAX_USED);
+  __type(key, struct muster_bpf_endpoint);
+  __type(value, __u32);
+} used SEC(".maps");
+
 struct {
   __uint(type, BPF_MAP_TYPE_ARRAY);
   __uint(max_entries, 1);
@@ -134,6 +143,12 @@ static __always_inline struct muster_bpf_slot *choose_slot(struct bpf_sock_addr 
   return slot;
 }
 
+static __always_inline void count_connection(struct muster_bpf_slot *slot, const endpoint *vip) {
+  const __u32 present = 1;
+  if (slot->connections == 0) bpf_map_update_elem(&used, vip, &present, BPF_NOEXIST);
+  __sync_fetch_and_add(&slot->connections, 1);
+}
+
 /* The socket addresses `target` directly, so responses from there must no longer show a VIP. */
 static __always_inline void forget_flow(struct bpf_sock_addr *ctx, const endpoint *target) {
   const struct muster_bpf_flow_key key = {.socket = bpf_get_socket_cookie(ctx), .backend = *target};
@@ -154,7 +169,7 @@ static __always_inline int translate_connect(struct bpf_sock_addr *ctx, const en
   if (!slot) return 0;
   const struct muster_bpf_peer peer = {.vip = *vip, .backend = *backend};
   if (bpf_map_update_elem(&dialled, &socket, &peer, BPF_ANY) != 0) return 0;  /* the map is full */
-  __sync_fetch_and_add(&slot->connections, 1);
+  count_connection(slot, vip);
   return 1;
 }
 
@@ -169,7 +184,7 @@ static __always_inline int translate_send(struct bpf_sock_addr *ctx, const endpo
   const endpoint *known = bpf_map_lookup_elem(&flows, &key);
   if (known && endpoints_equal(known, vip)) return 1;
   if (bpf_map_update_elem(&flows, &key, vip, BPF_ANY) != 0) return 0;
-  __sync_fetch_and_add(&slot->connections, 1);
+  count_connection(slot, vip);
   return 1;
 }
 

@@ -8,6 +8,7 @@ enum {
   MUSTER_BPF_MAX_VIPS = 131072,  /* more than VipTable::kMaxVips */
   MUSTER_BPF_MAX_SLOTS = 524288,  /* nftables balances the VIPs that do not fit */
   MUSTER_BPF_MAX_DIALLED = 65536,  /* connected sockets; nftables balances the excess */
+  MUSTER_BPF_MAX_USED = 8,  /* more than the self-test's four VIPs */
   MUSTER_BPF_MAX_FLOWS = 65536  /* unconnected UDP flows; the oldest are evicted */
 };
 

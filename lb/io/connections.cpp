@@ -207,6 +207,7 @@ void ConnectionCounter::add(const NewConnections& growth) {
   };
   for (const auto& [vip, backends] : growth) {
     if (ignored_.contains(vip)) continue;
+    if (vip.protocol == Protocol::tcp) has_tcp_activity_ = true;
     ConnectionTotals::OfVip& total = total_of(vip);
     use_place(total);
     for (const auto& [backend, more] : backends) {

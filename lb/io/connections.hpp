@@ -121,10 +121,12 @@ class ConnectionCounter {
   /// Vips whose connections were opened long ago have traffic, too.
   void note(const Traffic& traffic);
   bool knows(const Vip& vip) const { return totals_.vips.contains(vip); }
+  /// Returns true if TCP connections were counted since the last call.
+  bool take_tcp_activity() noexcept { return std::exchange(has_tcp_activity_, false); }
+  std::shared_ptr<const ConnectionTotals> snapshot() const;
 
  private:
   void next_reading() noexcept;
-  std::shared_ptr<const ConnectionTotals> snapshot() const;
   void use_place(ConnectionTotals::OfVip& total);
   void keep(const KernelState& state);
   ConnectionTotals::OfVip& total_of(const Vip& vip);
@@ -132,6 +134,7 @@ class ConnectionCounter {
   ConnectionGrowth growth_;
   std::set<Vip> ignored_;
   bool begun_ = false;
+  bool has_tcp_activity_ = false;
   ConnectionTotals totals_;
   std::map<Vip, std::uint64_t> removed_vips_;
   SeriesPlaces vip_places_;
@@ -158,8 +161,9 @@ class ConnectionMetrics final : public prometheus::Collectable {
     on_scrape_ = std::move(callback);
   }
 
-  /// On the thread of `counter`, before that reads: more than new connections, if somebody looks.
-  void read_traffic(ConnectionCounter& counter);
+  /// Reads the open connections and their bytes if the metrics are in use, and returns true if it
+  /// did. Call it on the thread of `counter`, after updating the counter.
+  bool read_traffic(ConnectionCounter& counter, Driver& driver);
   /// A backend refused a connection, or left it unanswered. Any thread.
   void note_failed(const Vip& vip);
 

@@ -21,13 +21,17 @@ void ConnectionMetrics::show(std::shared_ptr<const ConnectionTotals> totals,
                 [this](const auto& entry) { return !totals_->vips.contains(entry.first); });
 }
 
-void ConnectionMetrics::read_traffic(ConnectionCounter& counter) {
-  if (!is_watched()) return;
-  auto traffic = reader_.read([&counter](const Vip& vip) { return counter.knows(vip); });
-  if (!traffic) return;
+bool ConnectionMetrics::read_traffic(ConnectionCounter& counter, Driver& driver) {
+  if (!is_watched()) return false;
+  const auto is_vip = [&counter](const Vip& vip) { return counter.knows(vip); };
+  auto traffic = reader_.read(is_vip, [&](TimePoint since) {
+    return counter.take_tcp_activity() || driver.may_have_connected_since(since);
+  });
+  if (!traffic) return false;
   counter.note(*traffic);
   const std::scoped_lock lock{mutex_};
   traffic_.swap(traffic);
+  return true;
 }
 
 void ConnectionMetrics::note_failed(const Vip& vip) {

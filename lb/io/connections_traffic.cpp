@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 #include <netinet/in.h>
+#include <utility>
 
 #include <linux/inet_diag.h>
 #include <linux/netfilter/nf_conntrack_tcp.h>
@@ -31,10 +32,9 @@ std::uint64_t flow_bytes(netlink::Bytes attributes, std::uint16_t direction) {
   return netlink::find(counters, CTA_COUNTERS_BYTES).u64_be().value_or(0);
 }
 
-bool is_open(netlink::Bytes attributes) {
-  const netlink::Bytes info = netlink::find(attributes, CTA_PROTOINFO).value;
-  const netlink::Bytes tcp = netlink::find(info, CTA_PROTOINFO_TCP).value;
-  return netlink::find(tcp, CTA_PROTOINFO_TCP_STATE).u8() == TCP_CONNTRACK_ESTABLISHED;
+bool is_translated(netlink::Bytes attributes, const Endpoint& destination) {
+  return destination != flow_end(netlink::find(attributes, CTA_TUPLE_REPLY).value,
+                                 destination.address.family(), IPPROTO_TCP, FlowEnd::source);
 }
 
 /// Returns the socket's minimum round-trip time in microseconds.
@@ -65,19 +65,25 @@ ByteCounts ByteDeltas::update(std::uint32_t flow, const ByteCounts& now) {
   return same_flow ? ByteCounts{now.sent - previous.sent, now.received - previous.received} : now;
 }
 
-void TrafficReader::read_flows(const IsVip& is_vip) {
+/// Returns false if `live_destinations_` is incomplete.
+bool TrafficReader::read_flows(const IsVip& is_vip) {
   growth_.next_reading();
+  std::set<Vip>& live = live_destinations_.emplace();
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
-  if (!socket) return;
+  if (!socket) return false;
   for (const Family family : {Family::v4, Family::v6}) {
     const auto read = each_flow(*socket, family, IPPROTO_TCP, [&](netlink::Bytes attributes) {
       const auto destination = flow_end(netlink::find(attributes, CTA_TUPLE_ORIG).value, family,
                                         IPPROTO_TCP, FlowEnd::destination);
       if (!destination) return;
       const Vip vip{Protocol::tcp, *destination};
-      if (!is_vip(vip)) return;
+      const bool is_known = is_vip(vip);
+      if (!is_known && !is_translated(attributes, *destination)) return;
+      const std::uint8_t state = conntrack::tcp_info(attributes).state;
+      if (state != TCP_CONNTRACK_TIME_WAIT && live.size() <= kMaxLiveDestinations) live.insert(vip);
+      if (!is_known) return;
       VipTraffic& traffic = traffic_.vips[vip];
-      if (is_open(attributes)) ++traffic.open;
+      if (state == TCP_CONNTRACK_ESTABLISHED) ++traffic.open;
       if (!traffic_.counts_bytes) return;
       const ByteCounts delta = growth_.update(
           netlink::find(attributes, CTA_ID).u32().value_or(0),
@@ -85,8 +91,9 @@ void TrafficReader::read_flows(const IsVip& is_vip) {
       traffic.bytes.sent += delta.sent;
       traffic.bytes.received += delta.received;
     });
-    if (!read) return;
+    if (!read) return false;
   }
+  return live.size() <= kMaxLiveDestinations;
 }
 
 void TrafficReader::read_sockets(const IsVip& is_vip) {
@@ -105,7 +112,8 @@ void TrafficReader::read_sockets(const IsVip& is_vip) {
   }
 }
 
-std::shared_ptr<const Traffic> TrafficReader::read(const IsVip& is_vip) {
+std::shared_ptr<const Traffic> TrafficReader::read(const IsVip& is_vip,
+                                                   const HasNewConnections& has_new_connections) {
   if (Clock::now() < due_) return nullptr;
   const auto cpu_start = thread_cpu_time();
   std::erase_if(traffic_.vips, [&](const auto& entry) { return !is_vip(entry.first); });
@@ -113,8 +121,11 @@ std::shared_ptr<const Traffic> TrafficReader::read(const IsVip& is_vip) {
   for (auto& [vip, traffic] : traffic_.vips) {
     traffic = {.bytes = traffic_.counts_bytes ? traffic.bytes : ByteCounts{}};
   }
-  read_flows(is_vip);
-  read_sockets(is_vip);
+  if (has_new_connections(std::exchange(last_read_, Clock::now())) || !live_destinations_ ||
+      std::ranges::any_of(*live_destinations_, is_vip)) {
+    if (!read_flows(is_vip)) live_destinations_.reset();
+    read_sockets(is_vip);
+  }
   due_ = Clock::now() + std::chrono::ceil<Duration>(thread_cpu_time() - cpu_start) * kTrafficPause;
   return std::make_shared<const Traffic>(traffic_);
 }

@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <unordered_map>
 
 #include "base/endpoint.hpp"
@@ -51,21 +52,34 @@ struct Traffic {
   bool counts_bytes = false;  // net.netfilter.nf_conntrack_acct is enabled
 };
 
-/// Reads per-VIP traffic from conntrack and the socket table. Not thread-safe.
+/// Reads per-VIP traffic from conntrack and the socket table. Both are dumped only while a
+/// connection to a VIP can be open. Not thread-safe.
 class TrafficReader {
  public:
   using IsVip = std::function<bool(const Vip&)>;
+  /// Returns true if a connection to a VIP may have begun since the given time.
+  using HasNewConnections = std::function<bool(TimePoint)>;
+
   /// Returns null if it is too early for another read. Reads are spaced to use about 1% of a CPU,
   /// regardless of the number of connections.
-  std::shared_ptr<const Traffic> read(const IsVip& is_vip);
+  std::shared_ptr<const Traffic> read(const IsVip& is_vip,
+                                      const HasNewConnections& has_new_connections);
 
  private:
-  void read_flows(const IsVip& is_vip);
+  /// With more destinations than this, every read dumps the tables.
+  static constexpr std::size_t kMaxLiveDestinations = 10'000;
+
+  bool read_flows(const IsVip& is_vip);
   void read_sockets(const IsVip& is_vip);
 
   ByteDeltas growth_;
   Traffic traffic_;
   TimePoint due_{};
+  TimePoint last_read_{};
+  /// The original destinations of the unfinished flows in the last dump, or nothing if they are
+  /// unknown. It includes all translated flows, because a connection can outlive its VIP, and the
+  /// VIP can return.
+  std::optional<std::set<Vip>> live_destinations_;
 };
 
 }  // namespace muster::lb

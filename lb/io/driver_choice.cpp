@@ -86,6 +86,9 @@ class Succession final : public Driver {
   }
 
   Result<std::vector<SlotCount>> read_counts() override { return driver_->read_counts(); }
+  bool may_have_connected_since(TimePoint time) override {
+    return driver_->may_have_connected_since(time);
+  }
   std::vector<SlotCount> take_removed_counts() override { return driver_->take_removed_counts(); }
   PolicyChoice choose_policy(Policy requested, bool is_split) const override {
     return driver_->choose_policy(requested, is_split);

@@ -110,6 +110,34 @@ std::string ask_unconnected(int fd, const Address& to) {
   return std::string{buffer, static_cast<std::size_t>(got)} + (from_vip ? "" : " from elsewhere");
 }
 
+TEST_CASE("on bpf scrapes skip the maps until the programs have balanced an app's connection") {
+  MUSTER_NEEDS_BPF();
+  const Topology net;
+  const auto server = net.serve("10.2.0.1:8080");
+  const auto driver = net.node.run([] {
+    auto opened = new_driver("bpf");
+    DriverConfig config;
+    config.range_v4 = Prefix::parse("11.0.0.0/8");
+    config.bpf_cgroup = bpf_cgroup("bpf");
+    REQUIRE(opened->open(config).has_value());
+    return opened;
+  });
+  const Vip self_test = tcp("11.0.0.0:61421");
+  const Vip app = tcp("11.0.0.1:80");
+  Transaction transaction{.reset = true};
+  for (const Vip& vip : {self_test, app}) {
+    transaction.commands.emplace_back(PutSlot{vip, 0, at("10.2.0.1:8080")});
+    transaction.commands.emplace_back(PutSelector{vip, {Policy::random, 1}});
+  }
+  REQUIRE(driver->apply(transaction).has_value());
+  const auto counted_slots_after_connection_to = [&](const Vip& vip) {
+    REQUIRE(net.node.run([&] { return ask_tcp(vip.endpoint); }) == "10.2.0.1:8080");
+    return driver->read_counts().value().size();
+  };
+  CHECK(counted_slots_after_connection_to(self_test) == 0);
+  CHECK(counted_slots_after_connection_to(app) == 2);
+}
+
 TEST_CASE("on bpf the node's own connections are translated before there is a packet") {
   MUSTER_NEEDS_BPF();
   Topology net;

@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <netinet/tcp.h>
+#include <optional>
 #include <string>
 #include <sys/socket.h>
 #include <thread>
@@ -562,6 +563,86 @@ TEST_CASE("a VIP's open connections, their bytes and the time to connect are sho
   CHECK(eventually([](auto then) {
     return then["muster_lb_bytes_counted"] == 0 && !then.contains("muster_lb_vip_bytes_total sent");
   }));
+}
+
+/// Returns the gauge of open connections to 11.0.0.1:80.
+double open_connections(Node& node) {
+  return shown(node, "tcp/11.0.0.1:80")["muster_lb_vip_open_connections"];
+}
+
+/// Scrapes the node until it has updated its traffic metrics twice. Each update also reports the
+/// accounting setting.
+void wait_for_traffic_updates(const Topology& net, Node& node) {
+  for (const int setting : {1, 0}) {
+    net.node.sysctl("net/netfilter/nf_conntrack_acct", std::to_string(setting));
+    REQUIRE(eventually([&] { return shown(node, "")["muster_lb_bytes_counted"] == setting; }));
+  }
+}
+
+Socket connect_from_client(const Topology& net) {
+  Attempt attempt = net.client.run([] { return connect_tcp(at("11.0.0.1:80")); });
+  REQUIRE(attempt.error == 0);
+  return std::move(*attempt.socket);
+}
+
+TEST_CASE("scrapes: conntrack is not dumped until a connection passes the load balancer") {
+  MUSTER_NEEDS_NETNS();
+  MUSTER_EXCEPT_IPTABLES("the test's NAT rule requires nf_tables");
+  const Topology net;
+  const auto server = net.backends.run([] { return Socket::tcp_listener(at("10.2.0.1:8080")); });
+  net.node.shell("nft 'table ip bypass { chain c { type nat hook prerouting priority -150; }; }'");
+  BalancerOptions options;
+  options.reconcile_interval = std::chrono::milliseconds{300};
+  Node node{net.node, options};
+  node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
+  wait_for_traffic_updates(net, node);
+
+  // This connection bypasses muster's rules, so only a dump would reveal it.
+  net.node.shell("nft add rule ip bypass c ip daddr 11.0.0.1 tcp dport 80 dnat to 10.2.0.1:8080");
+  const Socket bypassing = connect_from_client(net);
+  net.node.shell("nft flush chain ip bypass c");
+  wait_for_traffic_updates(net, node);
+  CHECK(open_connections(node) == 0);
+  const Socket balanced = connect_from_client(net);
+  CHECK(eventually([&] { return open_connections(node) == 2; }));
+}
+
+TEST_CASE("scrapes: connections that no counter reveals are still counted") {
+  MUSTER_NEEDS_NETNS();
+  const Topology net;
+  const auto server = net.backends.run([] { return Socket::tcp_listener(at("10.2.0.1:8080")); });
+  BalancerOptions options;
+  options.reconcile_interval = std::chrono::milliseconds{300};
+  VipLabel label = literal("11.0.0.1", 80);
+  label.policy.affinity_seconds = 600;
+  const Task web = task("1", {label}, {"10.2.0.1:8080"});
+  std::optional<Node> node{std::in_place, net.node, options};
+  node->add(web);
+  std::optional<Socket> connection = connect_from_client(net);
+  REQUIRE(eventually([&] { return open_connections(*node) == 1; }));
+
+  SUBCASE("after a restart") {
+    node.reset();
+    if (!on_ipvs()) net.node.shell("nft flush set ip muster used_tcp");  // as after an hour
+    node.emplace(net.node, options);
+    node->add(web);
+  }
+  SUBCASE("after the VIP was missing") {
+    node->remove(web);
+    if (!on_ipvs()) net.node.shell("nft flush set ip muster used_tcp");
+    wait_for_traffic_updates(net, *node);
+    node->add(web);
+  }
+  SUBCASE("from a client that affinity remembers") {
+    connection.reset();
+    server.accept();
+    REQUIRE(eventually([&] { return open_connections(*node) == 0; }));
+    wait_for_traffic_updates(net, *node);
+    connection.emplace(connect_from_client(net));
+  }
+  CHECK(eventually([&] { return open_connections(*node) == 1; }));
+  wait_for_traffic_updates(net, *node);
+  CHECK(open_connections(*node) == 1);
 }
 
 }  // namespace

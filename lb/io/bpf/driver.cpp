@@ -49,6 +49,7 @@ class BpfDriver final : public Driver {
 
   Result<Capabilities> open(const DriverConfig& config) override {
     table_ = config.table;
+    config_ = config;
     auto opened = nft_->open(config);
     if (!opened) return opened;
     if (config.check_only) {
@@ -91,7 +92,7 @@ class BpfDriver final : public Driver {
   /// Who dials from the cgroup is counted in the maps, and everybody else by nftables.
   Result<std::vector<SlotCount>> read_counts() override {
     auto counts = nft_->read_counts();
-    if (!counts || !maps_) return counts;
+    if (!counts || !maps_ || !bpf::has_balanced_apps(*maps_, config_)) return counts;
     const auto content = bpf::read(*maps_);
     if (!content) return content.error();
     std::map<std::tuple<Vip, std::uint32_t, Endpoint>, std::uint64_t> sums;
@@ -109,6 +110,10 @@ class BpfDriver final : public Driver {
       counts->push_back({vip, index, backend, sum});
     }
     return counts;
+  }
+
+  bool may_have_connected_since(TimePoint time) override {
+    return nft_->may_have_connected_since(time);
   }
 
   std::vector<SlotCount> take_removed_counts() override {
@@ -202,6 +207,7 @@ class BpfDriver final : public Driver {
   }
 
   std::string table_;
+  DriverConfig config_;
   std::unique_ptr<Driver> nft_;
   std::optional<bpf::Maps> maps_;
   AppliedTable record_;  // of nftables

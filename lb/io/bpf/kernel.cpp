@@ -21,7 +21,7 @@
 namespace muster::lb::bpf {
 namespace {
 
-constexpr std::array kMaps{"vips", "slots", "dialled", "flows"};
+constexpr std::array kMaps{"vips", "slots", "dialled", "flows", "used"};
 constexpr std::array kPrograms{"connect4", "connect6", "sendmsg4",     "sendmsg6",     "recvmsg4",
                                "recvmsg6", "watch",    "getpeername4", "getpeername6", "release"};
 /// Of what libbpf and the verifier say, the end is what matters.
@@ -171,8 +171,11 @@ std::optional<Maps> adopt(const Place& place) {
   }
   Maps maps{.vips = open_pin(place, "vips"),
             .slots = open_pin(place, "slots"),
-            .dialled = open_pin(place, "dialled")};
-  if (!maps.vips.valid() || !maps.slots.valid() || !maps.dialled.valid()) return std::nullopt;
+            .dialled = open_pin(place, "dialled"),
+            .used = open_pin(place, "used")};
+  if (!maps.vips.valid() || !maps.slots.valid() || !maps.dialled.valid() || !maps.used.valid()) {
+    return std::nullopt;
+  }
   return maps;
 }
 

@@ -15,6 +15,7 @@ struct Maps {
   UniqueFd vips;
   UniqueFd slots;
   UniqueFd dialled;
+  UniqueFd used;
 };
 
 /// Attaches the programs to `cgroup` (a folder of cgroup2) for the calling thread's network

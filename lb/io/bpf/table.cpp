@@ -157,6 +157,18 @@ Result<Content> read(const Maps& maps) {
   return content;
 }
 
+bool has_balanced_apps(const Maps& maps, const DriverConfig& config) {
+  muster_bpf_endpoint key{};
+  for (int i = 0; i < MUSTER_BPF_MAX_USED; ++i) {
+    const muster_bpf_endpoint previous = key;
+    const int error = ::bpf_map_get_next_key(maps.used.get(), i == 0 ? nullptr : &previous, &key);
+    if (error != 0) return error != -ENOENT;
+    const auto vip = decode(key);
+    if (!vip || !config.is_probe(*vip)) break;
+  }
+  return true;
+}
+
 Writes difference(const AppliedTable& wanted, const Content& found, std::size_t most) {
   Writes writes;
   // First what must not be there: that takes little, and is all that could be wrong.

@@ -35,6 +35,9 @@ struct Content {
 /// May be torn if the maps are written meanwhile.
 Result<Content> read(const Maps& maps);
 
+/// Returns false if the programs have balanced only the self-test, so no other slot has a count.
+bool has_balanced_apps(const Maps& maps, const DriverConfig& config);
+
 struct SlotPut {
   Vip vip;
   std::uint32_t index;

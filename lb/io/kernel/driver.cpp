@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "lb/core/probe_vip.hpp"
+
 namespace muster::lb {
 namespace {
 
@@ -97,6 +99,11 @@ void StaleJudge::spare(const std::vector<Command>& commands) {
     if (const auto* put = std::get_if<PutSlot>(&command)) joins(put->vip, put->backend);
     if (const auto* other = std::get_if<ReplaceSlot>(&command)) joins(other->vip, other->backend);
   }
+}
+
+bool DriverConfig::is_probe(const Vip& vip) const {
+  const auto& range = vip.endpoint.address.is_v4() ? range_v4 : range_v6;
+  return range && vip.endpoint == probe_endpoint(*range);
 }
 
 }  // namespace muster::lb

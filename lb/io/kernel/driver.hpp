@@ -78,6 +78,9 @@ struct DriverConfig {
   std::vector<RequiredAddress> needed = {};
   /// open() finds out what there is, and changes no settings.
   bool check_only = false;
+
+  /// Returns true for the VIPs of the self-test, whose connections are not reported.
+  bool is_probe(const Vip& vip) const;
 };
 
 struct Capabilities {
@@ -239,8 +242,12 @@ class Driver {
   virtual Result<KernelState> read() = 0;
 
   /// Returns the slots that have counted anything, in any order. This costs far less than read().
-  /// A slot may be missing or repeated while the table changes.
+  /// A slot may be missing or repeated while the table changes. The self-test's may be omitted.
   virtual Result<std::vector<SlotCount>> read_counts() { return std::vector<SlotCount>{}; }
+
+  /// Returns true if a TCP connection to an app's VIP may have entered conntrack since `time`. Only
+  /// a driver whose counters can miss a connection needs it. Runs on the thread of read().
+  virtual bool may_have_connected_since(TimePoint /*time*/) { return false; }
 
   /// `is_split`: the weights must divide the new connections between a canary and the main app.
   virtual PolicyChoice choose_policy(Policy requested, bool /*is_split*/) const {

@@ -53,6 +53,7 @@ class NftDriver final : public Driver {
   Result<Capabilities> open(const DriverConfig& config) override;
   Result<KernelState> read() override;
   Result<std::vector<SlotCount>> read_counts() override;
+  bool may_have_connected_since(TimePoint time) override;
   std::vector<SlotCount> take_removed_counts() override {
     const std::scoped_lock lock{removed_mutex_};
     return removed_.take();
@@ -94,7 +95,10 @@ class NftDriver final : public Driver {
   int monitor_fd() const noexcept override { return monitor_ ? monitor_->fd() : -1; }
   ForeignChanges drain_monitor() override {
     const ForeignChanges changes = monitor_ ? monitor_->drain() : ForeignChanges{};
-    if (changes.own_state) untouched_ = false;
+    if (changes.own_state) {
+      untouched_ = false;
+      used_sets_valid_since_ = Clock::now();
+    }
     return changes;
   }
   Result<std::size_t> present() override;
@@ -153,6 +157,8 @@ class NftDriver final : public Driver {
   std::map<Family, ActiveVips> udp_listings_;
   bool untouched_ = false;
   std::atomic<std::size_t> vip_count_ = 0;  // approximate
+  /// The sets `used_*` may have lost the connections before this time.
+  std::atomic<TimePoint> used_sets_valid_since_{};
   /// The number of slot maps that read() has read by key, and so without their orphaned slots.
   std::atomic<std::uint64_t> lookup_reads_ = 0;
 };
@@ -459,7 +465,9 @@ bool NftDriver::add_used_vips() {
 /// A node uses few of a large cluster's VIPs, so this usually reads only their slots.
 Result<std::vector<SlotCount>> NftDriver::read_counts() {
   const TimePoint start = Clock::now();
-  const bool by_key = add_used_vips() && counted_.vips.size() * kLookupCost < vip_count_;
+  const bool knows_used_vips = add_used_vips();
+  std::erase_if(counted_.vips, [this](const Vip& vip) { return config_.is_probe(vip); });
+  const bool by_key = knows_used_vips && counted_.vips.size() * kLookupCost <= vip_count_;
   std::vector<SlotCount> counts;
   for (const Family family : kFamilies) {
     for (const Protocol protocol : kProtocols) {
@@ -476,6 +484,13 @@ Result<std::vector<SlotCount>> NftDriver::read_counts() {
   counted_.time = start;
   for (const SlotCount& slot : counts) counted_.vips.insert(slot.vip);
   return counts;
+}
+
+/// The slots' counters are not enough, because they miss the clients that affinity remembers.
+bool NftDriver::may_have_connected_since(TimePoint time) {
+  if (time <= used_sets_valid_since_.load() || !is_recent({.time = time})) return true;
+  const auto period = std::chrono::ceil<Duration>(Clock::now() - time);
+  return nft::may_have_tcp_connection_within(*worker_nft_, config_, period);
 }
 
 /// A listing visits the whole conntrack table. It is skipped if the last one found no flow to these
@@ -510,7 +525,10 @@ Result<void> NftDriver::commit_commands(netlink::Writer& out, std::span<const Co
 }
 
 void NftDriver::track_vips(const Transaction& transaction) {
-  if (transaction.reset) vip_count_ = 0;
+  if (transaction.reset) {
+    vip_count_ = 0;
+    used_sets_valid_since_ = Clock::now();
+  }
   for (const Command& command : transaction.commands) {
     if (std::holds_alternative<PutSelector>(command)) ++vip_count_;
     if (std::holds_alternative<DropSelector>(command)) --vip_count_;

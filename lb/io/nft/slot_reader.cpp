@@ -9,6 +9,7 @@
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 
+#include "lb/core/kinds.hpp"
 #include "lb/io/nft/elements.hpp"
 #include "lb/io/nft/link.hpp"
 
@@ -195,6 +196,29 @@ bool was_recently_used(netlink::Socket& socket, std::string_view table, const Vi
   const Fields key = Fields{}.endpoint(vip.endpoint);
   const auto found = request_elements(socket, used, {&key, 1}, [](const netlink::Message&) {});
   return found || found.error().value() != ENOENT;
+}
+
+bool may_have_tcp_connection_within(netlink::Socket& socket, const DriverConfig& config,
+                                    Duration period) {
+  constexpr Duration kClockTolerance{100};  // the kernel's clock advances in ticks of up to 10 ms
+  bool found = false;
+  for (const Family family : kFamilies) {
+    // Each connection restarts the timeout of its VIP's element.
+    const auto check = [&](netlink::Bytes element) {
+      netlink::Bytes key = data_of(element, NFTA_SET_ELEM_KEY);
+      const auto vip = read_endpoint(key, family);
+      if (!vip || config.is_probe({Protocol::tcp, *vip})) return;
+      const auto remaining_ms = netlink::find(element, NFTA_SET_ELEM_EXPIRATION).u64_be();
+      found = found || !remaining_ms ||
+              kUsedTimeout - Duration{*remaining_ms} <= period + kClockTolerance;
+    };
+    const auto done = dump_set(socket, family, config.table, set_name(Set::used, Protocol::tcp),
+                               [&check](const auto& message) { each_element(message, check); });
+    if (done) continue;
+    socket.drain();
+    return true;
+  }
+  return found;
 }
 
 Result<std::vector<Command>> drop_conflicting_slots(netlink::Socket& socket, std::string_view table,

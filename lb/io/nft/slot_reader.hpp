@@ -13,6 +13,7 @@
 #include "base/io/netlink.hpp"
 #include "base/result.hpp"
 #include "lb/core/plan.hpp"
+#include "lb/io/kernel/driver.hpp"
 
 /// Reads slot maps in linear time. The kernel restarts its walk over a set for every 32 KiB of a
 /// dump, so a dump takes quadratic time: 0.01 s for 10,000 slots, and 10 s for 300,000. A lookup by
@@ -60,6 +61,11 @@ Result<void> check_set_exists(netlink::Socket& socket, Family family, std::strin
 
 /// Returns false only if the kernel confirms that the set `used_*` does not contain the VIP.
 bool was_recently_used(netlink::Socket& socket, std::string_view table, const Vip& vip);
+
+/// Returns true if the sets `used_tcp` have recorded a connection to an app's VIP within `period`,
+/// or cannot be read. `period` must be shorter than kUsedTimeout.
+bool may_have_tcp_connection_within(netlink::Socket& socket, const DriverConfig& config,
+                                    Duration period);
 
 /// Returns a DropSlot for each PutSlot in `commands` whose slot already exists in the kernel.
 Result<std::vector<Command>> drop_conflicting_slots(netlink::Socket& socket, std::string_view table,
