@@ -18,15 +18,6 @@ constexpr Duration kFlushRetry{250};
 /// The pause after a flush, as a multiple of its CPU time. Changes during it share the next flush.
 constexpr int kFlushPause = 20;
 constexpr Duration kMaxFlushPause{1000};
-/// Reads after foreign changes, should somebody change things all the time. A few in a row are
-/// answered at once: a firewall that is restarted flushes when it stops, and again when it starts.
-constexpr int kForeignBurst = 5;
-constexpr Duration kForeignPause{1000};
-constexpr Duration kMaxForeignPause{16'000};
-/// After a comparison the kernel is left alone for so many times as long as it took, within reason:
-/// Vips that were refused are tried again only then.
-constexpr int kReadPause = 20;
-constexpr Duration kMaxReadPause{600'000};
 /// The period of least_connections. A container namespace without connections has a longer one,
 /// because a node can have hundreds of them.
 constexpr Duration kSamplePeriod{500};
@@ -57,7 +48,10 @@ Kernel::Kernel(Shared& shared, asio::thread_pool& worker, std::unique_ptr<Driver
       traits_{std::move(traits)},
       programmer_{*driver_,
                   shared.table,
-                  {.step_commands = traits_.step_commands, .replace_in_steps = traits_.in_steps}} {}
+                  {.step_commands = traits_.step_commands, .replace_in_steps = traits_.in_steps}},
+      reads_{{.interval = shared.options.reconcile_interval,
+              .max_skips = traits_.trusts,
+              .is_untrusted = traits_.tires}} {}
 
 std::string Kernel::line(const std::string& what) const {
   return traits_.name.empty() ? "lb: " + what : "lb: namespace " + traits_.name + ": " + what;
@@ -105,42 +99,39 @@ Kernel::ReadResult Kernel::read(Driver& driver) {
 
 /// From the worker to the control thread, unless `kernel` is served no more. The worker keeps it no
 /// longer: its driver goes by way of the same worker.
-void Kernel::bring_back(std::shared_ptr<Kernel> kernel, ReadResult read, std::uint64_t epoch,
-                        bool exclusive) {
+void Kernel::bring_back(std::shared_ptr<Kernel> kernel, ReadResult read) {
   kernel->read_beside(read);
   const asio::any_io_executor control = kernel->shared_.control;
   const std::weak_ptr<Kernel> weak = std::exchange(kernel, nullptr);
-  asio::post(control,
-             [weak, result = std::make_shared<ReadResult>(std::move(read)), epoch, exclusive] {
-               const auto served = weak.lock();
-               if (served) served->finish_read(std::move(*result), epoch, exclusive);
-             });
+  asio::post(control, [weak, result = std::make_shared<ReadResult>(std::move(read))] {
+    const auto served = weak.lock();
+    if (served) served->finish_read(std::move(*result));
+  });
 }
 
 /// Reading a million slots takes several seconds, and longer on a busy machine.
 std::optional<Result<KernelState>> Kernel::read_first(Duration patience) {
   const auto first = std::make_shared<FirstRead>();
-  asio::post(worker_,
-             [self = shared_from_this(), &driver = *driver_, epoch = epoch_, first]() mutable {
-               ReadResult result = read(driver);
-               {
-                 const std::scoped_lock lock{first->mutex};
-                 if (!first->late) {
-                   first->state = std::move(result.state);
-                   return first->done.notify_one();
-                 }
-               }
-               bring_back(std::move(self), std::move(result), epoch, true);
-             });
+  asio::post(worker_, [self = shared_from_this(), &driver = *driver_, first]() mutable {
+    ReadResult result = read(driver);
+    {
+      const std::scoped_lock lock{first->mutex};
+      if (!first->late) {
+        first->state = std::move(result.state);
+        return first->done.notify_one();
+      }
+    }
+    bring_back(std::move(self), std::move(result));
+  });
   std::unique_lock lock{first->mutex};
   const auto has_state = [&first] { return first->state.has_value(); };
   if (first->done.wait_for(lock, patience, has_state)) return std::move(first->state);
-  first->late = reading_ = exclusive_ = true;
+  first->late = true;
+  reads_.continue_first_read(Clock::now());
   last_error_ =
       "still reading the existing VIPs from the kernel; updates are delayed until the read "
       "completes";
   shared_.log.warn(line(last_error_));
-  last_try_ = Clock::now();
   return std::nullopt;
 }
 
@@ -149,12 +140,12 @@ void Kernel::begin(KernelState state) {
   rules_were_missing_ = traits_.name.empty() &&
                         (state.schema != KernelState::Schema::current || state.repaired_tables > 0);
   programmer_.adopt(std::move(state));
-  last_reconcile_ = last_try_ = Clock::now();
+  reads_.record_adoption(Clock::now());
 }
 
 Kernel::Turn Kernel::step() {
-  if (exclusive_ || !programmer_.knows_kernel()) return Turn::blocked;
-  ++epoch_;
+  if (reads_.blocks_writes() || !programmer_.knows_kernel()) return Turn::blocked;
+  reads_.record_write();
   switch (programmer_.step()) {
     case Programmer::Outcome::must_read:
       failed();
@@ -168,7 +159,7 @@ Kernel::Turn Kernel::step() {
 }
 
 void Kernel::settle() {
-  backoff_.reset();
+  reads_.record_settled();
   const bool is_new_namespace = !routes_published_ && !traits_.name.empty();
   if (!routes_published_ || driver_->routes_outdated()) publish_routes();
   on_settled();
@@ -270,10 +261,7 @@ void Kernel::failed() {
 
 /// At once the first time; a table that somebody flushed must not wait.
 void Kernel::read_later() {
-  read_wanted_ = true;
-  const bool at_once = backoff_.is_first();
-  const Duration delay = backoff_.next();
-  not_before_ = Clock::now() + (at_once ? Duration{0} : delay);
+  reads_.request_read(Clock::now());
   wake();
 }
 
@@ -369,90 +357,82 @@ void Kernel::flushed(const Flushed& result, const Programmer::Stale& stale,
   wake();
 }
 
-void Kernel::start_read(bool exclusive) {
-  reading_ = true;
-  exclusive_ = exclusive;
-  const bool was_requested = std::exchange(read_wanted_, false);
-  const bool untouched = !exclusive && !was_requested && holds_all() && trusted_ < traits_.trusts &&
-                         driver_->untouched();
-  trusted_ = untouched ? trusted_ + 1 : 0;
-  asio::post(worker_, [self = shared_from_this(), &driver = *driver_, epoch = epoch_, exclusive,
-                       untouched]() mutable {
+void Kernel::start_read(ReadScheduler::Trigger trigger) {
+  const auto is_unchanged = [this] { return holds_all() && driver_->untouched(); };
+  reads_.start(trigger, programmer_.knows_kernel(), is_unchanged);
+  post_read();
+}
+
+/// A comparison that skips the read still needs the worker for read_beside().
+void Kernel::post_read() {
+  const bool untouched = reads_.state() == ReadScheduler::State::skipping;
+  asio::post(worker_, [self = shared_from_this(), &driver = *driver_, untouched]() mutable {
     ReadResult result;
     result.untouched = untouched;
     if (!untouched) result = read(driver);
-    bring_back(std::move(self), std::move(result), epoch, exclusive);
+    bring_back(std::move(self), std::move(result));
   });
 }
 
-void Kernel::finish_read(ReadResult result, std::uint64_t epoch, bool exclusive) {
+void Kernel::finish_read(ReadResult result) {
   if (retired()) return;
-  reading_ = false;
-  exclusive_ = false;
   on_read(result);
   if (result.untouched) {
-    compared();
-    return;
+    reads_.finish_skip(Clock::now());
+    return compared();
   }
-  if (!result.state) {
-    error("read");
-    last_error_ =
-        "cannot read the load balancer state from the kernel: " + result.state.error().message();
-    shared_.log.warn(line(last_error_));
-    last_try_ = Clock::now();  // or else the comparison would stay due, and bypass the backoff
-    if (suspicious_ || !programmer_.knows_kernel()) {
-      programmer_.distrust();
-      read_later();
-    } else {  // nothing speaks against the record; the next comparison will do
-      work();
-      wake();
-    }
-    return;
-  }
-  read_took_ = result.took;
+  if (!result.state) return read_failed(result.state.error());
   if (const std::size_t tables = result.state->repaired_tables; tables > 0) {
-    if (has_unconfirmed_change_) report_foreign_change();
+    if (reads_.confirm_foreign_change()) report_foreign_change();
     shared_.metrics.repairs.Increment(static_cast<double>(tables));
     shared_.log.warn(line("restored nftables rules that differed from the expected rules"));
     rules_were_missing_ = true;
     schedule_udp_flush(programmer_, shared_.table.vips());
   }
-  // Something was written meanwhile, and nothing speaks against the record.
-  if (epoch != epoch_ && !exclusive && !suspicious_ && read_took_ > shared_.options.slow_read) {
-    return compared();
-  }
-  if (epoch != epoch_) {
-    // Something was written meanwhile. Once more, and now hold our writing back: a tenth of a
-    // second with 10,000 Vips. If it was somebody else's, foreign_change() has asked for a read,
-    // which may have to wait; what came to be wanted during this one does not.
-    if (exclusive) {
+  switch (reads_.finish_read(result.took, shared_.options.slow_read, Clock::now())) {
+    case ReadScheduler::Verdict::adopt:
+      adopt(std::move(*result.state));
+      return compared();
+    case ReadScheduler::Verdict::keep_record:
+      return compared();
+    case ReadScheduler::Verdict::read_again:
+      post_read();
+      return wake();
+    case ReadScheduler::Verdict::discard:
       work();
-    } else {
-      start_read(true);
-    }
-    wake();
-    return;
+      return wake();
   }
-  suspicious_ = false;
-  const bool first = last_reconcile_ == TimePoint{};
-  const bool hairpin_differs = !first && result.state->hairpin != programmer_.applied_hairpin();
-  const std::size_t different = programmer_.adopt(std::move(*result.state));
+}
+
+void Kernel::read_failed(const ErrorCode& cause) {
+  error("read");
+  last_error_ = "cannot read the load balancer state from the kernel: " + cause.message();
+  shared_.log.warn(line(last_error_));
+  if (reads_.fail_read(programmer_.knows_kernel(), Clock::now())) {
+    programmer_.distrust();
+  } else {
+    work();
+  }
+  wake();
+}
+
+void Kernel::adopt(KernelState state) {
+  const bool first = last_reconcile() == TimePoint{};
+  const bool hairpin_differs = !first && state.hairpin != programmer_.applied_hairpin();
+  const std::size_t different = programmer_.adopt(std::move(state));
   if (first) on_known_late();
   const std::size_t repairs = first ? 0 : different;
   shared_.metrics.repairs.Increment(static_cast<double>(repairs));
-  if (std::exchange(has_unconfirmed_change_, false) && (repairs > 0 || hairpin_differs)) {
-    report_foreign_change();
-  }
+  if ((repairs > 0 || hairpin_differs) && reads_.confirm_foreign_change()) report_foreign_change();
   if (repairs > 0) {
     shared_.log.warn(line("the kernel state differs from the expected state; repairing it"));
     rules_were_missing_ = true;
   }
-  compared();
+  reads_.record_adoption(Clock::now());
 }
 
 void Kernel::compared() {
   shared_.metrics.reconciles.Increment();
-  last_reconcile_ = last_try_ = Clock::now();
   find_sources();
   work();
   if (routes_published_ && programmer_.serving()) {
@@ -463,27 +443,13 @@ void Kernel::compared() {
 }
 
 void Kernel::report_foreign_change() {
-  has_unconfirmed_change_ = false;
   shared_.metrics.foreign.Increment();
   shared_.log.warn(line("another process changed muster's kernel state; reconciling"));
 }
 
 void Kernel::foreign_change(bool is_unconfirmed) {
-  has_unconfirmed_change_ = is_unconfirmed;
   if (!is_unconfirmed) report_foreign_change();
-  ++epoch_;  // what is being read may be half old
-  suspicious_ = true;
-  const TimePoint now = Clock::now();
-  if (!read_wanted_) {
-    const bool again = now < last_foreign_ + foreign_pause_ * 2;
-    foreign_burst_ = again ? foreign_burst_ + 1 : 1;
-    foreign_pause_ =
-        again && traits_.tires ? std::min(foreign_pause_ * 2, kMaxForeignPause) : kForeignPause;
-    const bool at_once = !traits_.tires && foreign_burst_ <= kForeignBurst;
-    not_before_ = at_once ? now : std::max<TimePoint>(now, last_foreign_ + foreign_pause_);
-  }
-  read_wanted_ = true;
-  last_foreign_ = not_before_;
+  reads_.record_foreign_change(is_unconfirmed, Clock::now());
   wake();
 }
 
@@ -507,29 +473,19 @@ void Kernel::tick(TimePoint now) {
   }
   if (flush_due_) flush();
   if (sample_due_ && now >= *sample_due_) start_sample();
-  if (reading_) return;
-  if (read_wanted_ && now >= not_before_) {
-    start_read(true);
-  } else if (now - last_try_ >= comparison_interval()) {
-    programmer_.retry_quarantined();
-    start_read(!programmer_.knows_kernel());
-  } else {
+  if (const auto trigger = reads_.due(now)) {
+    if (*trigger == ReadScheduler::Trigger::interval) programmer_.retry_quarantined();
+    start_read(*trigger);
+  } else if (reads_.state() == ReadScheduler::State::idle) {
     at_rest(now);
   }
 }
 
-Duration Kernel::comparison_interval() const {
-  return std::max<Duration>(shared_.options.reconcile_interval,
-                            std::min<Duration>(read_took_ * kReadPause, kMaxReadPause));
-}
-
 TimePoint Kernel::next_due(TimePoint now) const {
-  TimePoint next = last_try_ + comparison_interval();
-  if (routes_due_) next = std::min(next, *routes_due_);
-  if (flush_due_) next = std::min(next, *flush_due_);
-  if (sample_due_) next = std::min(next, *sample_due_);
-  next = std::max<TimePoint>(next, now + kFirstBackoff);
-  if (read_wanted_ && !reading_) next = std::min(next, std::max(not_before_, now));
+  TimePoint next = reads_.next_due(now);
+  for (const auto& due : {routes_due_, flush_due_, sample_due_}) {
+    if (due) next = std::min(next, std::max<TimePoint>(*due, now + kFirstBackoff));
+  }
   return next;
 }
 

@@ -15,6 +15,7 @@
 #include "base/exponential_delay.hpp"
 #include "base/io/background_job.hpp"
 #include "base/io/log_once.hpp"
+#include "lb/core/read_scheduler.hpp"
 #include "lb/core/vip_table.hpp"
 #include "lb/io/balancer.hpp"
 #include "lb/io/balancer_metrics.hpp"
@@ -81,7 +82,7 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   /// Does a bounded part of what there is to do.
   Turn step();
   /// After the last step: whether all that is wanted is in the kernel, and then what comes next.
-  bool may_settle() const noexcept { return !exclusive_ && programmer_.serving(); }
+  bool may_settle() const noexcept { return !reads_.blocks_writes() && programmer_.serving(); }
   void settle();
   /// Does what is due.
   void tick(TimePoint now);
@@ -97,7 +98,7 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   void addresses_changed();
   /// Reads at once, or after a while if it is not the first time.
   void read_later();
-  void start_read(bool exclusive);
+  void start_read(ReadScheduler::Trigger trigger);
   void find_sources();
   /// The same where others may have come to know this node by another address: routes follow.
   void renew_sources();
@@ -109,7 +110,7 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   bool healthy() const { return holds_all() && route_error_.empty(); }
   std::string last_error() const;
   void keep_error(std::string error) { last_error_ = std::move(error); }
-  TimePoint last_reconcile() const noexcept { return last_reconcile_; }
+  TimePoint last_reconcile() const noexcept { return reads_.last_comparison(); }
   const RouteSources& sources() const noexcept { return sources_; }
   bool routes_published() const noexcept { return routes_published_; }
 
@@ -158,14 +159,15 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   void flushed(const Flushed& result, const Programmer::Stale& stale,
                std::chrono::nanoseconds cpu_time);
   static ReadResult read(Driver& driver);
-  static void bring_back(std::shared_ptr<Kernel> kernel, ReadResult read, std::uint64_t epoch,
-                         bool exclusive);
-  void finish_read(ReadResult result, std::uint64_t epoch, bool exclusive);
+  void post_read();
+  static void bring_back(std::shared_ptr<Kernel> kernel, ReadResult read);
+  void finish_read(ReadResult result);
+  void read_failed(const ErrorCode& cause);
+  void adopt(KernelState state);
   void compared();
   void report_foreign_change();
   void start_sample();
   void finish_sample(const Result<ConnectionSamples>& samples, std::chrono::nanoseconds cpu_time);
-  Duration comparison_interval() const;
 
   Shared& shared_;
   asio::thread_pool& worker_;
@@ -177,27 +179,12 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   std::string route_error_;  // why Vips cannot be reached from here; empty: they can
   bool routes_published_ = false;
 
-  /// Goes up with every write; a read that began before one tells nothing about now.
-  std::uint64_t epoch_ = 0;
-  std::size_t trusted_ = 0;  // comparisons since it was read
-  bool reading_ = false;
-  bool exclusive_ = false;  // nothing is written before the read is done
-  bool read_wanted_ = false;
-  TimePoint not_before_{};  // for the next read that is wanted
-  ExponentialDelay backoff_{kFirstBackoff, Duration{10'000}};
+  ReadScheduler reads_;
   /// A route is refused while its source address is missing or still in duplicate address
   /// detection.
   ExponentialDelay route_backoff_{Duration{250}, Duration{4'000}};
   std::optional<TimePoint> routes_due_;  // again, and whose addresses they are from
   TimePoint routes_not_before_{};        // however often addresses change
-  Duration read_took_{};                 // the last time
-  TimePoint last_reconcile_{};
-  TimePoint last_try_{};     // the same, or one that failed
-  bool suspicious_ = false;  // somebody else has changed what is ours, and it was not read since
-  int foreign_burst_ = 0;    // foreign changes, none long after the one before
-  Duration foreign_pause_{0};
-  TimePoint last_foreign_{};  // when the latest foreign change was, or will be, answered
-  bool has_unconfirmed_change_ = false;
   BackgroundJob flush_job_{shared_.control};
   BackgroundJob tcp_flush_job_{shared_.control};
   bool tcp_flush_wanted_ = false;
