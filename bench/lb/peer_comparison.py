@@ -1,4 +1,4 @@
-"""Compares connect() on muster's nodes with kube-proxy, and with a node that has only Docker's rules: bench/run lb --only lb.peer
+"""Compares connect() on muster's nodes with kube-proxy's rules, and with a node that has only Docker's rules: bench/run lb --only lb.peer
 
 Docker's rules enable connection tracking and NAT, so that node shows the cost that most hosts already have without muster.
 If the last release is built (tests/released/build --optimized), its rules are compared with those of the current daemon.
@@ -43,8 +43,8 @@ class Comparison:
 
 NFT, BPF, FLOOR = Path("nft", True), Path("bpf", True), Path("docker", False)
 COMPARISONS = {
-    "lb.peer-nftables-many": Comparison("to a VIP, nft", NFT, Path("kube-many", True), "kube-proxy (nftables)", 1.02),
-    "lb.peer-nftables-bpf": Comparison("to a VIP, bpf", BPF, Path("kube-many", True), "kube-proxy (nftables)", 0.95),
+    "lb.peer-nftables-many": Comparison("to a VIP, nft", NFT, Path("kube-many", True), "kube-proxy's rules", 1.02),
+    "lb.peer-nftables-bpf": Comparison("to a VIP, bpf", BPF, Path("kube-many", True), "kube-proxy's rules", 0.95),
     "lb.peer-nftables-few": Comparison("to a VIP, nft", NFT, Path("kube-few", True), f"nftables, {FEW} services", 1.02),
     "lb.peer-iptables": Comparison("to a VIP, nft", NFT, Path("iptables", True), f"iptables, {FEW} services", None),
     "lb.peer-no-vip": Comparison("without a VIP, nft", Path("nft", False), FLOOR, "Docker's rules", None),

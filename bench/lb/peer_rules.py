@@ -5,13 +5,12 @@ SERVICES_PER_TRANSACTION = 1_000
 SERVICE_KEY = "ip daddr . meta l4proto . th dport"
 SERVICE_MAP = "type ipv4_addr . inet_proto . inet_service : verdict"
 
-# The hooks and lookups of kube-proxy's nftables mode for ClusterIP services, with the default settings. One verdict map selects
+# The hooks and lookups of kube-proxy 1.34 in nftables mode for ClusterIP services, with the default settings. One verdict map selects
 # the service's chain. The other maps are for features that the benchmark's services do not use: they are empty, but each new
-# connection is looked up in them. The hairpin set is empty because no endpoint is on the node.
+# connection is looked up in them. The real program (bench/kube) needs minutes to install 10,000 services.
 KUBE_PROXY_TABLE = f"""table ip peer {{
   set service_addresses {{ type ipv4_addr; }}
   set node_addresses {{ type ipv4_addr; }}
-  set hairpin {{ type ipv4_addr . ipv4_addr . inet_proto . inet_service; }}
   map services {{ {SERVICE_MAP}; }}
   map restricted_services {{ {SERVICE_MAP}; }}
   map empty_services {{ {SERVICE_MAP}; }}
@@ -23,10 +22,8 @@ KUBE_PROXY_TABLE = f"""table ip peer {{
   chain check_node_port {{ ip daddr @node_addresses meta l4proto . th dport vmap @empty_node_ports; }}
   chain check_translated {{ ip daddr @service_addresses reject; ip daddr 11.0.0.0/8 drop; }}
   chain dispatch {{ {SERVICE_KEY} vmap @services; ip daddr @node_addresses meta l4proto . th dport vmap @node_ports; }}
-  chain translate_source {{
-    meta mark & 0x4000 != 0 meta mark set meta mark ^ 0x4000 masquerade fully-random
-    ct status dnat ip saddr . {SERVICE_KEY} @hairpin masquerade fully-random
-  }}
+  chain mark_hairpin {{ meta mark set meta mark | 0x4000; }}
+  chain translate_source {{ meta mark & 0x4000 == 0 return; meta mark set meta mark ^ 0x4000; masquerade fully-random; }}
 
   chain early_prerouting {{ type filter hook prerouting priority -110; ct state new jump check_source; }}
   chain early_output {{ type filter hook output priority -110; ct state new jump check_source; }}
@@ -52,11 +49,14 @@ COMMIT
 
 
 def kube_proxy_service(name: str, vip: str, backends: list[str]) -> str:
-    """Returns the commands for a service whose chain picks a backend at random. `vip` and `backends` are ADDRESS:PORT."""
+    """Returns the commands for a service whose chain picks the chain of a backend at random. `vip` and `backends` are ADDRESS:PORT."""
     address, port = vip.split(":")
-    choices = ", ".join(f"{number} : {backend.replace(':', ' . ')}" for number, backend in enumerate(backends))
-    return (f"add chain ip peer {name}\n"
-            f"add rule ip peer {name} meta l4proto tcp dnat ip addr . port to numgen random mod {len(backends)} map {{ {choices} }}\n"
+    endpoints = "".join(f"add chain ip peer {name}_{number}\n"
+                        f"add rule ip peer {name}_{number} ip saddr {backend.partition(':')[0]} jump mark_hairpin\n"
+                        f"add rule ip peer {name}_{number} meta l4proto tcp dnat to {backend}\n" for number, backend in enumerate(backends))
+    choices = ", ".join(f"{number} : goto {name}_{number}" for number in range(len(backends)))
+    return (f"{endpoints}add chain ip peer {name}\n"
+            f"add rule ip peer {name} numgen random mod {len(backends)} vmap {{ {choices} }}\n"
             f"add element ip peer service_addresses {{ {address} }}\n"
             f"add element ip peer services {{ {address} . tcp . {port} : goto {name} }}\n")
 
