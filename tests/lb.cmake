@@ -116,6 +116,10 @@ add_executable(lb_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/lb_bench.cp
 target_include_directories(lb_bench PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(lb_bench PRIVATE muster::lb::io muster::dns::io muster_options)
 
+# For bench/run kube.
+add_executable(flow_load EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/kube/flow_load.cpp)
+target_link_libraries(flow_load PRIVATE muster_options)
+
 # For bench/run namespaces.
 add_executable(lb_namespace_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/namespaces/lb_namespace_bench.cpp)
 target_link_libraries(lb_namespace_bench PRIVATE muster_test_main muster_test_netns muster::lb::io)

@@ -53,8 +53,8 @@ def subscribed(tasks: list[Json], agent_addresses: Iterable[str] = ()) -> bytes:
 class StreamingMaster(Server):
     """Streams the state, then heartbeats and published events. `tasks` is a list, or a count for task()."""
 
-    def __init__(self, address: tuple[str, int], tasks: int | list[Json], vips: int = 1) -> None:
-        self._first_event = subscribed([task(number, vips) for number in range(tasks)] if isinstance(tasks, int) else tasks)
+    def __init__(self, address: tuple[str, int], tasks: int | list[Json], vips: int = 1, agent_addresses: Iterable[str] = ()) -> None:
+        self._first_event = subscribed([task(number, vips) for number in range(tasks)] if isinstance(tasks, int) else tasks, agent_addresses)
         self.state_bytes = len(self._first_event)
         master = self
         self.subscribers: list[queue.SimpleQueue[bytes]] = []

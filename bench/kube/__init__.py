@@ -1,0 +1,1 @@
+"""Compares muster with the real kube-proxy."""
