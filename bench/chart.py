@@ -3,7 +3,7 @@ import html
 import math
 from typing import NamedTuple
 
-from results import two_digits
+from results import format_ratio
 
 MARGIN, LINE_HEIGHT, BAR_HEIGHT = 20, 24, 14
 PEER_X, RATIO_X, BAR_X, BAR_WIDTH = 320, 550, 560, 300
@@ -52,7 +52,7 @@ def draw(bars: list[Bar]) -> str:
                 text(parity, HEADER_Y, "Peer = 1", title + ' text-anchor="middle"')]
     for line, bar in enumerate(bars, start=1):
         y = HEADER_Y + line * LINE_HEIGHT
-        elements += [text(MARGIN, y, bar.work), text(PEER_X, y, bar.peer), text(RATIO_X, y, two_digits(bar.ratio), right),
+        elements += [text(MARGIN, y, bar.work), text(PEER_X, y, bar.peer), text(RATIO_X, y, format_ratio(bar.ratio), right),
                      f'<rect class="muster" x="{BAR_X}" y="{y - BAR_HEIGHT + 2}" width="{max(1, bar.ratio * unit):.1f}" height="{BAR_HEIGHT}"/>']
     elements.append(f'<line class="peer" x1="{parity:.1f}" x2="{parity:.1f}" y1="{HEADER_Y + 6}" y2="{height - MARGIN + 8}" stroke-width="2"/>')
     return document("muster compared with other software", width, height, elements)

@@ -66,6 +66,11 @@ def two_digits(value: float) -> str:
     return f"{float(scientific):,.{decimals}f}"
 
 
+def format_ratio(ratio: float) -> str:
+    """Adds a third digit just above 1, where two digits would hide a difference of 5%. Paired runs resolve about 1%."""
+    return f"{ratio:.2f}" if 1 <= round(ratio, 2) < 1.2 else two_digits(ratio)
+
+
 def describe_run(build: pathlib.Path, rounds: int) -> Result:
     return {"commit": commit(), "machine": machine(), "date": datetime.date.today().isoformat(), "rounds": rounds,
             "release_build": is_release_build(build)}

@@ -177,6 +177,21 @@ def test_summary_has_the_figures_without_targets(tmp_path):
     assert "| A query <!-- dns.a-echo --> | 4 µs | UDP echo | 2 µs |" in summary
 
 
+@pytest.mark.parametrize("muster, peer, fields, shown", [
+    ("730 ns", "690 ns", {"ratio": 1.01}, "690 ns (paired ratio 1.01)"),
+    ("33.4 us", "32.6 us", {"ratio": 1.025}, "33 µs (paired ratio 1.02)"),
+    ("33.1 us", "33.0 us", {"ratio": 1.003}, "33 µs"),
+    ("8.2 ms", "250 ms", {"ratio": 0.028}, "250 ms"),
+    ("10 Gb/s", "20 Gb/s", {"ratio": 2, "relative": 0.5}, "20 Gb/s"),
+    ("500 ms", "1 s", {"ratio": 0.5}, "1 s"),
+], ids=["unpaired medians", "rounding", "equal", "large lead", "throughput", "two units"])
+def test_summary_gives_the_paired_ratio_where_the_figures_mislead(tmp_path, muster, peer, fields, shown):
+    paired = DNS[1] | {"muster": muster, "peer": peer, "samples": [fields["ratio"]] * 5} | fields
+    status, page = report(tmp_path, [DNS[0], paired, MEMORY])
+    assert status == 0 and "paired" not in page  # its table has a column for the ratio
+    assert f"| UDP echo | {shown} |" in (tmp_path / "summary.md").read_text()
+
+
 def test_pages_and_chart_match_the_published_results(tmp_path):
     names = ["bench/README.md", "docs/reference/performance.md", "README.md", "bench/published.json"]
     for name in names:
