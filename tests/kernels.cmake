@@ -41,7 +41,7 @@ endif()
 # In the stage kernels. The excluded scenarios measure speed, which emulation distorts.
 set(all_scenarios "-tce=*ten*thousand*,fifty*namespaces*")
 set(without_bpf "${all_scenarios},on*bpf*,bpf*and*nft*")
-set(tests_with_a_driver "e2e/daemon/every_feature_test.py e2e/routing/lb_outside_test.py e2e/policy/policy_example_test.py")
+set(tests_with_a_driver "e2e/daemon/every_feature_test.py e2e/routing/lb_outside_test.py e2e/routing/masquerading_test.py e2e/policy/policy_example_test.py")
 set(network_tests network/cni network/cni_spec network/container_dns network/network network/network_adopt network/network_changes
   network/network_firewall network/network_guard network/network_health network/network_running network/own_address network/saved_ruleset
   policy/policy policy/policy_model routing/bgp_vips routing/network_bgp routing/network_direct)

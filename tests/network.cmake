@@ -33,9 +33,12 @@ muster_pytest("network: the documented BIRD router works" e2e/routing/bgp_peerin
 muster_pytest("network: the documented FRR router, local settings and link-local peers work" e2e/routing/bgp_peering_test.py
   SELECT "not bird_router" LABELS long TIMEOUT 600)
 muster_pytest("network: outside clients reach announced VIPs" e2e/routing/lb_outside_test.py TIMEOUT 500)
+muster_pytest("network: moved connections of outside clients are reset" e2e/routing/masquerading_test.py LABELS extended TIMEOUT 500)
 if(MUSTER_BPF)
   muster_pytest("bpf: outside clients reach announced VIPs" e2e/routing/lb_outside_test.py LABELS bpf TIMEOUT 500)
-  set_property(TEST "bpf: outside clients reach announced VIPs" APPEND PROPERTY ENVIRONMENT MUSTER_LB_DRIVER=bpf)
+  muster_pytest("bpf: moved connections of outside clients are reset" e2e/routing/masquerading_test.py LABELS bpf TIMEOUT 500)
+  set_property(TEST "bpf: outside clients reach announced VIPs" "bpf: moved connections of outside clients are reset"
+    APPEND PROPERTY ENVIRONMENT MUSTER_LB_DRIVER=bpf)
 endif()
 
 muster_pytest("policy: containers stay closed through launches, restarts and damaged rules" e2e/policy/policy_test.py TIMED TIMEOUT 500)

@@ -1,6 +1,7 @@
 #include "lb/io/firewall/outside_clients.hpp"
 
 #include <algorithm>
+#include <array>
 #include <netinet/in.h>  // must precede the kernel's headers
 #include <string>
 #include <vector>
@@ -11,6 +12,7 @@
 #include "base/io/nft/owned_table.hpp"
 #include "base/io/nft/table_writer.hpp"
 #include "base/io/nft/tables.hpp"
+#include "lb/io/kernel/unanswered.hpp"
 
 namespace muster::lb {
 namespace {
@@ -19,6 +21,8 @@ namespace nftables = muster::nft;
 
 /// After the overlay network (100), which gives connections to containers a source of its own.
 constexpr std::int32_t kOutsidePriority = 110;
+/// After the mangle table (-150), where other programs set their marks, and before DNAT (-100).
+constexpr std::int32_t kMidStreamPriority = -140;
 
 std::vector<Prefix> ranges_in_family(std::vector<Prefix> ranges, Family family) {
   std::erase_if(ranges, [family](const Prefix& one) { return one.address.family() != family; });
@@ -31,27 +35,15 @@ class OutsideTable : private nftables::TableWriter {
       : TableWriter{out, socket, name, family} {}
 
   void write(const forward::OutsideClients& outside) {
-    constexpr const char* kClients = "clients";
     table("muster, outside clients of VIPs");
-    chain(kClients);
-    rule(kClients, [this] {
-      match_local_source();
-      end(NF_ACCEPT);
-    });
-    for (const Prefix& range : outside.containers) {
-      rule(kClients, [&] {
-        load_source(nftables::kReg);
-        match_loaded(range);
-        end(NF_ACCEPT);
-      });
-    }
-    for (const Prefix& range : outside.clients) {
-      rule(kClients, [&] {
-        load_source(nftables::kReg);
-        match_loaded(range);
-        masquerade();
-      });
-    }
+    masquerade_chains(outside);
+    mid_stream_chains(outside);
+  }
+
+ private:
+  void masquerade_chains(const forward::OutsideClients& outside) {
+    constexpr const char* kClients = "clients";
+    clients_chain(kClients, outside, [this] { masquerade(); });
     hook("postrouting", NF_INET_POST_ROUTING, "nat", kOutsidePriority);
     for (const Prefix& range : outside.vips) {
       rule("postrouting", [&] {
@@ -62,7 +54,71 @@ class OutsideTable : private nftables::TableWriter {
     }
   }
 
- private:
+  /// Marks the connections that conntrack picks up after their handshake. Most were moved here from
+  /// another entry node, and the backend resets them. This node does not reset them itself, because
+  /// one whose conntrack entry was flushed or has expired continues if it reaches the same backend.
+  void mid_stream_chains(const forward::OutsideClients& outside) {
+    constexpr const char* kMidStream = "mid_stream";
+    clients_chain(kMidStream, outside, [this] { set_conntrack_mark(kMidStreamMark); });
+    hook("prerouting", NF_INET_PRE_ROUTING, "filter", kMidStreamPriority);
+    for (const Prefix& range : outside.vips) {
+      rule("prerouting", [&] {
+        match_range(range);
+        match_new();
+        match_tcp_without_syn();
+        conntrack(NFT_CT_MARK);
+        compare(NFT_CMP_EQ, nftables::octets_of(std::uint32_t{0}));  // keeps other programs' marks
+        jump(NFT_GOTO, kMidStream);
+      });
+    }
+  }
+
+  /// Writes a chain that applies `action` to outside clients, but not to this node or containers.
+  template <class Action>
+  void clients_chain(std::string_view name, const forward::OutsideClients& outside, Action action) {
+    chain(name);
+    rule(name, [this] {
+      match_local_source();
+      end(NF_ACCEPT);
+    });
+    for (const Prefix& range : outside.containers) {
+      rule(name, [&] {
+        load_source(nftables::kReg);
+        match_loaded(range);
+        end(NF_ACCEPT);
+      });
+    }
+    for (const Prefix& range : outside.clients) {
+      rule(name, [&] {
+        load_source(nftables::kReg);
+        match_loaded(range);
+        action();
+      });
+    }
+  }
+
+  /// tcp flags & syn == 0
+  void match_tcp_without_syn() {
+    constexpr std::uint32_t kFlagsOffset = 13;
+    constexpr std::array<std::uint8_t, 1> kSyn{0x02};
+    constexpr std::array<std::uint8_t, 1> kNone{0};
+    match_protocol(Protocol::tcp);
+    payload(NFT_PAYLOAD_TRANSPORT_HEADER, kFlagsOffset, 1, nftables::kReg);
+    mask(kSyn);
+    compare(NFT_CMP_EQ, kNone);
+  }
+
+  void set_conntrack_mark(std::uint32_t mark) {
+    expression("immediate", [&] {
+      out_.u32_be(NFTA_IMMEDIATE_DREG, nftables::kReg);
+      data(NFTA_IMMEDIATE_DATA, mark);
+    });
+    expression("ct", [this] {
+      out_.u32_be(NFTA_CT_KEY, NFT_CT_MARK);
+      out_.u32_be(NFTA_CT_SREG, nftables::kReg);
+    });
+  }
+
   void match_loaded(const Prefix& range) {
     std::vector<std::uint8_t> bits(address_size());
     for (std::size_t bit = 0; bit < range.length; ++bit) {

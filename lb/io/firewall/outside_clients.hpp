@@ -11,7 +11,7 @@ namespace muster::lb {
 /// Maintains the nftables tables `TABLE_outside`, which masquerade connections from clients outside
 /// the cluster to VIPs. A backend on another node would otherwise respond past this node, which
 /// translated the connection. The rules match the connection's original destination, so they work
-/// with every driver.
+/// with every driver. The tables also set kMidStreamMark.
 ///
 /// Removes the tables if there are no clients. Returns the number of tables changed. Blocks on the
 /// kernel; errors are the kernel's.

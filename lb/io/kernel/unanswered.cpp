@@ -51,6 +51,7 @@ std::optional<Unanswered> read(const netlink::Message& message) {
   const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
   const auto status = netlink::find(attributes, CTA_STATUS).u32_be();
   if (!status || (*status & IPS_SEEN_REPLY) != 0) return std::nullopt;
+  if (netlink::find(attributes, CTA_MARK).u32_be() == kMidStreamMark) return std::nullopt;
   const auto dialled = flow_end(netlink::find(attributes, CTA_TUPLE_ORIG).value, family,
                                 IPPROTO_TCP, FlowEnd::destination);
   const auto backend = flow_end(netlink::find(attributes, CTA_TUPLE_REPLY).value, family,

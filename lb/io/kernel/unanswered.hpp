@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <vector>
 
 #include "base/io/netlink.hpp"
@@ -8,6 +9,11 @@
 #include "lb/io/kernel/driver.hpp"
 
 namespace muster::lb {
+
+/// The conntrack mark of an outside client's connection that this node first saw after its
+/// handshake. A reset or silence then does not indicate a backend failure. The whole value is
+/// compared, so that the mark bits of other programs never match.
+inline constexpr std::uint32_t kMidStreamMark = 0x6d750000;
 
 /// Hears of translated tcp connections that ended without one packet in answer: conntrack's notices
 /// of entries that go. With SYN failover that is when the client repeats its SYN.

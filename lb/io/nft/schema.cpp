@@ -12,6 +12,7 @@
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink_cttimeout.h>
 
+#include "lb/io/kernel/unanswered.hpp"
 #include "lb/io/nft/notes.hpp"
 #include "lb/io/nft/schema_parts.hpp"
 
@@ -296,6 +297,11 @@ class SchemaWriter : private FlowWriter {
   /// one that has just died costs those who met it a second and not the connection.
   void retry_chain() {
     chain("retry");
+    rule("retry", [this] {  // no SYN was refused, and the client must learn of the reset
+      conntrack(NFT_CT_MARK);
+      compare(NFT_CMP_EQ, octets_of(kMidStreamMark));
+      end(NF_ACCEPT);
+    });
     if (v4_) {
       rule("retry", [this] {  // ends the client's affinity with the refusing backend
         match_flow(Protocol::tcp);
