@@ -45,15 +45,15 @@ void read_vip_ranges(Section& lb, Config::Lb& out) {
 
 void read_outside_clients(Section& lb, Config::Lb& out) {
   constexpr std::size_t kMaxClientRanges = 64;
-  lb.each_text(
-      "outside", "at most 64 addresses or networks like \"192.0.2.0/24\", without host bits",
-      {"Clients [outside the cluster](../guides/routing.md#vips-for-outside-clients) whose "
-       "connections to VIPs are masqueraded"},
-      [&](const std::string& text) {
-        const auto range = Prefix::parse(text);
-        if (range) out.outside.push_back(*range);
-        return range && out.outside.size() <= kMaxClientRanges;
-      });
+  lb.each_text("outside",
+               "at most 64 addresses or networks like \"192.0.2.0/24\", without host bits",
+               {"Clients [outside the cluster](../guides/outside-clients.md#masquerading) whose "
+                "connections to VIPs are masqueraded"},
+               [&](const std::string& text) {
+                 const auto range = Prefix::parse(text);
+                 if (range) out.outside.push_back(*range);
+                 return range && out.outside.size() <= kMaxClientRanges;
+               });
 }
 
 void read_algorithm(Section& section, Config::Lb& out) {

@@ -34,6 +34,10 @@ muster_pytest("network: the documented FRR router, local settings and link-local
   SELECT "not bird_router" LABELS long TIMEOUT 600)
 muster_pytest("network: outside clients reach announced VIPs" e2e/routing/lb_outside_test.py TIMEOUT 500)
 muster_pytest("network: moved connections of outside clients are reset" e2e/routing/masquerading_test.py LABELS extended TIMEOUT 500)
+muster_pytest("network: keepalived moves the next hop of the VIPs only when needed" e2e/routing/floating_address_test.py
+  SELECT vips LABELS extended TIMEOUT 600)
+muster_pytest("network: keepalived moves the address of the ingress only when needed" e2e/routing/floating_address_test.py
+  SELECT ingress LABELS extended TIMEOUT 600)
 if(MUSTER_BPF)
   muster_pytest("bpf: outside clients reach announced VIPs" e2e/routing/lb_outside_test.py LABELS bpf TIMEOUT 500)
   muster_pytest("bpf: moved connections of outside clients are reset" e2e/routing/masquerading_test.py LABELS bpf TIMEOUT 500)

@@ -88,6 +88,7 @@ install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs/ DESTINATION share/doc/muster COMPO
 install(FILES ${PROJECT_SOURCE_DIR}/docs/reference/performance.svg DESTINATION share/doc/muster COMPONENT server)
 install(FILES example.toml DESTINATION share/doc/muster/examples RENAME muster.toml COMPONENT server)
 install(FILES bpf.conf ../grafana-dashboard.json ../alerts.yml DESTINATION share/doc/muster/examples COMPONENT server)
+install(DIRECTORY ${PROJECT_SOURCE_DIR}/examples/keepalived DESTINATION share/doc/muster/examples COMPONENT server)
 
 # The SBOM and the licenses of the libraries in the static binaries.
 if(MUSTER_PORTABLE)
