@@ -142,18 +142,15 @@ void Cluster::lead(bool after_gap) {
   if (after_gap) editor_->note_gap();
   succession_ = Succession{table_};
   append(writes_, overrides_.commit());
-  for (const auto& [key, shard] : std::exchange(removed_locally_, {})) {
-    writes_.push_back(table_.read(shard, key));
-  }
+  const Merge merge = std::exchange(merge_, {});
+  for (const auto& [key, shard] : merge.removed_locally) writes_.push_back(table_.read(shard, key));
   // Saved tasks that were missing from a publisher's complete state have ended, unless the snapshot
   // lists them. Without such a state, this node serves its saved tasks until the master responds.
   const bool received_complete_state =
-      drop_at_ && last_now_ >= *drop_at_ - kDropUnconfirmed + kSettle;
+      merge.complete_at && last_now_ >= *merge.complete_at + kSettle;
   adoption_ = Adoption{};
-  replaced_ = {};
   adoption_->takes_saved_tasks = !received_complete_state;
   settled_at_.reset();
-  drop_at_.reset();
   claims_.set_collecting(false);
   claims_.take_outgoing();  // discarded: this node publishes them itself
   observed_ = false;
@@ -172,16 +169,16 @@ std::shared_ptr<void> Cluster::follow() {
   snapshot_in_work_ = false;
   next_burial_.reset();
   wants_snapshot_ = false;
+  drop_saved_reports_at_.reset();
   unconfirm();
   claims_.set_collecting(observed_);
   return former;
 }
 
 void Cluster::unconfirm() {
-  drop_at_.reset();
+  MUSTER_ASSERT(!leading());
+  merge_ = {};
   reported_ = {};
-  removed_locally_.clear();
-  replaced_ = {};
   table_.unconfirm();
   reuse_.scan_on_next_start();
 }
@@ -355,10 +352,11 @@ ClusterDelta Cluster::on_timer(TimePoint now, WallTime wall) {
   std::vector<RecordWrite> writes;
   if (leading()) {
     if (!adoption_) writes = editor_->on_timer(now, wall);
-    if (drop_at_ && editor_->recovering()) drop_at_.reset();
-    if (may_drop_tasks() && !drop_at_) drop_at_ = now + Editor::kHandOver;
-    if (drop_at_ && now >= *drop_at_) {
-      drop_at_.reset();
+    if (drop_saved_reports_at_ && editor_->recovering()) drop_saved_reports_at_.reset();
+    if (may_drop_tasks() && !drop_saved_reports_at_)
+      drop_saved_reports_at_ = now + Editor::kHandOver;
+    if (drop_saved_reports_at_ && now >= *drop_saved_reports_at_) {
+      drop_saved_reports_at_.reset();
       join(delta, apply(table_.all_from_disk()));
     }
     if (terminations_.has_deletions() && !next_burial_) next_burial_ = now + Editor::kHandOver;
@@ -370,7 +368,7 @@ ClusterDelta Cluster::on_timer(TimePoint now, WallTime wall) {
     }
   } else {
     join(delta, apply(reported_.take_ended(table_, now)));
-    if (const auto withheld = replaced_.take_expired(now); !withheld.empty()) {
+    if (const auto withheld = merge_.replaced.take_expired(now); !withheld.empty()) {
       join(delta, apply(withheld));
       watch_completeness(now);
     }
@@ -378,8 +376,8 @@ ClusterDelta Cluster::on_timer(TimePoint now, WallTime wall) {
       settled_at_.reset();
       complete_ = true;
     }
-    if (drop_at_ && now >= *drop_at_) {
-      drop_at_.reset();
+    if (merge_.complete_at && now >= *merge_.complete_at + kDropUnconfirmed) {
+      merge_.complete_at.reset();
       writes = table_.unconfirmed();
       table_.confirm();
       claims_.collect(writes);
@@ -397,15 +395,16 @@ std::optional<TimePoint> Cluster::next_deadline() const {
     if (deadline && (!first || *deadline < *first)) first = deadline;
   };
   consider(settled_at_);
-  consider(drop_at_);
+  consider(drop_saved_reports_at_);
+  if (merge_.complete_at) consider(*merge_.complete_at + kDropUnconfirmed);
   consider(local_agent_.next_deadline());
   if (!busy()) consider(reuse_.next_deadline());
   consider(drains_.next_deadline());
-  consider(replaced_.next_deadline());
+  consider(merge_.replaced.next_deadline());
   consider(remote_agents_.next_deadline());
   consider(leading() ? next_burial_ : reported_.next_deadline());
   if (wants_snapshot_) consider(asked_anew_ ? *asked_anew_ + kAskAnew : last_now_);
-  if (may_drop_tasks() && !drop_at_) consider(last_now_);
+  if (may_drop_tasks() && !drop_saved_reports_at_) consider(last_now_);
   if (leading() && !adoption_) consider(editor_->next_deadline());
   if (leading() && terminations_.has_deletions() && !next_burial_) consider(last_now_);
   return first;
@@ -556,7 +555,7 @@ ClusterDelta Cluster::end_tasks(const std::set<TaskKey>& keys) {
                               : !table_.is_confirmed(row) || is_unreported(table_, row)) {
       local.push_back({row.shard_of(*row.value), record_key(key), std::nullopt});
       if (!leading() && !row.is_local() && table_.is_confirmed(row)) {
-        removed_locally_.insert_or_assign(local.back().key, local.back().shard);
+        merge_.removed_locally.insert_or_assign(local.back().key, local.back().shard);
       }
     } else if (row.is_local()) {
       reported.tasks_gone.push_back({key, GoneReason::terminal});
@@ -706,9 +705,10 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
   join(delta, apply(drains_.receive(writes, now)));
   if (!leading()) {
     claims_.collect(others);
-    for (const RecordWrite& write : others) removed_locally_.erase(write.key);
+    for (const RecordWrite& write : others) merge_.removed_locally.erase(write.key);
     join(delta, overrides_.empty() ? apply(others) : apply(overrides_.filter_published(others)));
-    join(delta, apply(replaced_.on_received(table_, others, published_agents_are_current_, now)));
+    join(delta,
+         apply(merge_.replaced.on_received(table_, others, published_agents_are_current_, now)));
     watch_completeness(now);
     return finish(std::move(delta));
   }
@@ -777,7 +777,7 @@ void Cluster::watch_completeness(TimePoint now) {
   if (table_.speakers().size() < wanted->speakers) return;
   if (!complete_ && !settled_at_) settled_at_ = now + kSettle;
   const bool any = claims_.is_collecting() || !table_.all_confirmed() || table_.from_disk() > 0;
-  if (any && !drop_at_) drop_at_ = now + kDropUnconfirmed;
+  if (any && !merge_.complete_at) merge_.complete_at = now;
 }
 
 // ---- speakers ----------------------------------------------------------------------------------
