@@ -98,23 +98,34 @@ std::vector<RecordWrite> take_expired_terminations(Terminations& terminations, c
   return expired;
 }
 
+/// What is seen of told tasks uses VIPs and weighs; who publishes has to know.
+void tell_publisher(Editor& editor, const ClusterDelta& delta) {
+  for (const Change<Task>& change : delta.tasks) {
+    const bool was = change.before && change.before->told;
+    const bool is = change.after && change.after->told;
+    if (!was && !is) continue;
+    editor.told(key_of(is ? *change.after : *change.before), is ? change.after.get() : nullptr);
+  }
+}
+
 }  // namespace
 
 Cluster::Cluster(ClusterOptions options) : options_{std::move(options)} {
-  if (!options_.replicated) editor_ = make_editor();
+  if (!options_.replicated) publishing_ = std::make_unique<Publishing>(*this);
 }
 
-std::unique_ptr<Editor> Cluster::make_editor() {
-  return std::make_unique<Editor>(
-      EditorOptions{.hold_down = options_.hold_down,
-                    .vips = options_.vips,
-                    .max_tasks = options_.max_tasks,
-                    .outlived = [this](const AgentId& id) { return outlived(id); },
-                    .on_task =
-                        [this](const Task& task) {
-                          succession_.report(task, options_.on_task && options_.on_task(task));
-                        }});
-}
+Cluster::Publishing::Publishing(Cluster& cluster)
+    : editor{{.hold_down = cluster.options_.hold_down,
+              .vips = cluster.options_.vips,
+              .max_tasks = cluster.options_.max_tasks,
+              .outlived = [&cluster](const AgentId& id) { return cluster.outlived(id); },
+              .on_task =
+                  [this, &on_task = cluster.options_.on_task](const Task& task) {
+                    succession.report(task, on_task && on_task(task));
+                  }}},
+      succession{cluster.table_},
+      terminations{cluster.table_},
+      handovers{cluster.table_} {}
 
 /// Returns a lost agent if its tasks presumably still run, and null otherwise. They do if the host
 /// is alive and no other agent has registered at the same address. An agent that loses its state
@@ -138,38 +149,29 @@ std::shared_ptr<const Agent> Cluster::outlived(const AgentId& id) const {
 
 void Cluster::lead(bool after_gap) {
   MUSTER_ASSERT(!leading());
-  editor_ = make_editor();
-  if (after_gap) editor_->note_gap();
-  succession_ = Succession{table_};
-  append(writes_, overrides_.commit());
+  publishing_ = std::make_unique<Publishing>(*this);
+  Publishing& publishing = *publishing_;
+  if (after_gap) publishing.editor.note_gap();
+  publishing.outbox = overrides_.commit();
   const Merge merge = std::exchange(merge_, {});
-  for (const auto& [key, shard] : merge.removed_locally) writes_.push_back(table_.read(shard, key));
+  for (const auto& [key, shard] : merge.removed_locally) {
+    publishing.outbox.push_back(table_.read(shard, key));
+  }
   // Saved tasks that were missing from a publisher's complete state have ended, unless the snapshot
   // lists them. Without such a state, this node serves its saved tasks until the master responds.
   const bool received_complete_state =
       merge.complete_at && last_now_ >= *merge.complete_at + kSettle;
-  adoption_ = Adoption{};
-  adoption_->takes_saved_tasks = !received_complete_state;
+  publishing.adoption = Adoption{};
+  publishing.adoption->takes_saved_tasks = !received_complete_state;
   settled_at_.reset();
   claims_.set_collecting(false);
   claims_.take_outgoing();  // discarded: this node publishes them itself
   observed_ = false;
-  remote_agents_.begin_term();
-  next_burial_.reset();
-  terminations_.clear();
 }
 
 std::shared_ptr<void> Cluster::follow() {
   MUSTER_ASSERT(leading() && options_.replicated);
-  std::shared_ptr<void> former{editor_.release(), [](void* p) { delete static_cast<Editor*>(p); }};
-  adoption_.reset();
-  waiting_.clear();
-  writes_.clear();
-  in_work_.reset();
-  snapshot_in_work_ = false;
-  next_burial_.reset();
-  wants_snapshot_ = false;
-  drop_saved_reports_at_.reset();
+  std::shared_ptr<void> former = std::move(publishing_);
   unconfirm();
   claims_.set_collecting(observed_);
   return former;
@@ -184,15 +186,18 @@ void Cluster::unconfirm() {
 }
 
 std::vector<RecordWrite> Cluster::take_writes() {
-  return std::exchange(writes_, {});
+  if (!leading()) return {};
+  return std::exchange(publishing_->outbox, {});
 }
 
 ClusterDelta Cluster::set_members(std::span<const Member> members, TimePoint now) {
   last_now_ = now;
   liveness_.update(members, now);
-  if (leading()) editor_->hosts_changed();
-  if (leading() && editor_->held_agents().size() > 0 && !table_.speakers().empty()) {
-    reuse_.request_scan(now);  // see is_speaker_down()
+  if (leading()) {
+    publishing_->editor.hosts_changed();
+    if (publishing_->editor.held_agents().size() > 0 && !table_.speakers().empty()) {
+      reuse_.request_scan(now);  // see is_speaker_down()
+    }
   }
   return finish(table_.set_down(liveness_.down()));
 }
@@ -207,7 +212,7 @@ ClusterDelta Cluster::set_apps(std::span<const AppChange> changes) {
 
 ClusterDelta Cluster::set_unwanted(std::span<const TaskKey> tasks) {
   if (leading()) {
-    for (const TaskKey& key : tasks) succession_.set_unwanted(key);
+    for (const TaskKey& key : tasks) publishing_->succession.set_unwanted(key);
   }
   return finish({});
 }
@@ -233,9 +238,9 @@ ClusterDelta Cluster::end_overrides() {
 
 ClusterDelta Cluster::observe(Observation said, TimePoint now, WallTime wall) {
   auto observation = std::make_shared<Observation>(std::move(said));
-  if (!leading() || busy()) return begin(std::move(observation), now, wall);
-  start(std::move(observation), now);
-  return loop_back(editor_->step(kAll, now, wall));
+  if (!leading() || publishing_->busy()) return begin(std::move(observation), now, wall);
+  start(*publishing_, std::move(observation), now);
+  return loop_back(*publishing_, publishing_->editor.step(kAll, now, wall));
 }
 
 ClusterDelta Cluster::begin(std::shared_ptr<Observation> observation, TimePoint now,
@@ -243,26 +248,31 @@ ClusterDelta Cluster::begin(std::shared_ptr<Observation> observation, TimePoint 
   ClusterDelta delta;
   delta.complete = complete_;
   if (!leading()) return delta;
-  if (observation->snapshot) waiting_.clear();  // it tells all that they would
-  waiting_.push_back(std::move(observation));
-  if (waiting_.size() > kMaxWaitingObservations) {
-    while (busy()) join(delta, advance(kAll, now, wall));
-  } else if (!adoption_ && !editor_->busy()) {
-    start_next(now);
+  Publishing& publishing = *publishing_;
+  if (observation->snapshot) publishing.waiting.clear();  // it tells all that they would
+  publishing.waiting.push_back(std::move(observation));
+  if (publishing.waiting.size() > kMaxWaitingObservations) {
+    while (publishing.busy()) join(delta, advance(kAll, now, wall));
+  } else if (!publishing.adoption && !publishing.editor.busy()) {
+    start_next(publishing, now);
   }
   return delta;
 }
 
 ClusterDelta Cluster::advance(std::size_t records, TimePoint now, WallTime wall) {
   last_now_ = now;
-  if (!leading()) return loop_back({});
-  if (adoption_) return loop_back(adopt_slice(records, now, wall));
-  if (!editor_->busy() && !waiting_.empty()) start_next(now);
-  return loop_back(editor_->step(records, now, wall));
+  if (!leading()) return finish({});
+  Publishing& publishing = *publishing_;
+  if (publishing.adoption) {
+    return loop_back(publishing, adopt_slice(publishing, records, now, wall));
+  }
+  if (!publishing.editor.busy() && !publishing.waiting.empty()) start_next(publishing, now);
+  return loop_back(publishing, publishing.editor.step(records, now, wall));
 }
 
 /// What stands in the table, as writes: for the publisher to know, and for the others' replicas.
-std::vector<RecordWrite> Cluster::adopt_slice(std::size_t records, TimePoint now, WallTime wall) {
+std::vector<RecordWrite> Cluster::adopt_slice(Publishing& publishing, std::size_t records,
+                                              TimePoint now, WallTime wall) {
   std::vector<RecordWrite> known;
   std::vector<RecordWrite> saved;
   last_now_ = now;
@@ -270,76 +280,78 @@ std::vector<RecordWrite> Cluster::adopt_slice(std::size_t records, TimePoint now
     RecordWrite write = table_.read(shard, key);
     if (write.value) known.push_back(std::move(write));
   };
-  if (!adoption_->owners) {
-    adoption_->owners = true;
+  if (!publishing.adoption->owners) {
+    publishing.adoption->owners = true;
     for (const auto& [id, agent] : table_.agents()) {
       // The record of a stale agent would make the other nodes' stale tasks on it visible.
       const bool is_stale = !table_.is_confirmed_agent(id) && id.str() != kExternalFramework;
       (is_stale ? saved : known).push_back(table_.read(shard_of(*agent), record_key(id)));
     }
-    has_unpublished_agents_ = !saved.empty();
+    publishing.has_unpublished_agents = !saved.empty();
     for (const auto& [id, one] : table_.frameworks()) {
       take({ShardKind::frameworks, {}}, record_key(id));
     }
     for (const auto& [at, one] : table_.masters()) take({ShardKind::masters, {}}, record_key(at));
     for (const auto& [name, one] : table_.vips()) take({ShardKind::vips, {}}, record_key(name));
-    remote_agents_.adopt(*editor_, now);
-    next_burial_ = now + Editor::kHandOver;
+    publishing.handovers.adopt(publishing.editor, now);
+    publishing.next_burial = now + Editor::kHandOver;
   }
-  auto task = adoption_->from ? table_.rows().lower_bound(*adoption_->from) : table_.rows().begin();
+  auto task = publishing.adoption->from ? table_.rows().lower_bound(*publishing.adoption->from)
+                                        : table_.rows().begin();
   for (; task != table_.rows().end() && records > 0; ++task, --records) {
     const auto& [key, row] = *task;
     const auto* word = row.publisher_record();
     if (word != nullptr && !row.is_local() && word->has_ended()) {
-      // The speaker no longer reports the task, so terminations_ will delete the record.
+      // The speaker no longer reports the task, so Terminations will delete the record.
     } else if (word != nullptr && table_.is_confirmed(row)) {
       take(row.shard_of(*word), record_key(key));
-    } else if (word != nullptr && adoption_->takes_saved_tasks) {
+    } else if (word != nullptr && publishing.adoption->takes_saved_tasks) {
       // No master confirms static backends and terminations, so they are published as they are.
       const bool is_stale = !word->has_ended() && key.framework.str() != kExternalFramework;
       (is_stale ? saved : known).push_back(table_.read(row.shard_of(*word), record_key(key)));
     }
-    terminations_.adopt(key, row);
+    publishing.terminations.adopt(key, row);
     if (row.is_local() && row.visible) {
       const Task told = row.value->task();
-      editor_->told(key, &told);
+      publishing.editor.told(key, &told);
     }
   }
-  adoption_->from.reset();
-  if (task != table_.rows().end()) adoption_->from = task->first;
-  editor_->adopt_some(known);
-  editor_->adopt_some(saved, Editor::Source::unpublished);
-  if (!adoption_->from) {
-    succession_.adopt_all();
+  publishing.adoption->from.reset();
+  if (task != table_.rows().end()) publishing.adoption->from = task->first;
+  publishing.editor.adopt_some(known);
+  publishing.editor.adopt_some(saved, Editor::Source::unpublished);
+  if (!publishing.adoption->from) {
+    publishing.succession.adopt_all();
     for (const auto& [key, row] : table_.instances()) {
       known.push_back(table_.read_instance(key, row.agent));
     }
   }
-  if (options_.replicated) append(writes_, std::move(known));
-  if (adoption_->from) return {};
-  if (adoption_->takes_saved_tasks) table_.confirm();
-  adoption_.reset();
-  return editor_->settle(now, wall);
+  enqueue(publishing, std::move(known));
+  if (publishing.adoption->from) return {};
+  if (publishing.adoption->takes_saved_tasks) table_.confirm();
+  publishing.adoption.reset();
+  return publishing.editor.settle(now, wall);
 }
 
 bool Cluster::busy() const noexcept {
-  return leading() && (adoption_ || editor_->busy() || !waiting_.empty());
+  return leading() && publishing_->busy();
 }
 
-void Cluster::start(std::shared_ptr<Observation> observation, TimePoint now) {
+void Cluster::start(Publishing& publishing, std::shared_ptr<Observation> observation,
+                    TimePoint now) {
   last_now_ = now;
-  in_work_ = std::move(observation);
-  snapshot_in_work_ = snapshot_in_work_ || in_work_->snapshot;
-  if (in_work_->snapshot) remote_agents_.on_snapshot_started();
-  succession_.begin(*in_work_);
-  if (options_.on_observation) options_.on_observation(*in_work_);
-  editor_->begin(in_work_.get(), now, &in_work_->tasks);
+  publishing.in_work = std::move(observation);
+  publishing.snapshot_in_work = publishing.snapshot_in_work || publishing.in_work->snapshot;
+  if (publishing.in_work->snapshot) publishing.handovers.on_snapshot_started();
+  publishing.succession.begin(*publishing.in_work);
+  if (options_.on_observation) options_.on_observation(*publishing.in_work);
+  publishing.editor.begin(publishing.in_work.get(), now, &publishing.in_work->tasks);
 }
 
-void Cluster::start_next(TimePoint now) {
-  auto next = std::move(waiting_.front());
-  waiting_.pop_front();
-  start(std::move(next), now);
+void Cluster::start_next(Publishing& publishing, TimePoint now) {
+  auto next = std::move(publishing.waiting.front());
+  publishing.waiting.pop_front();
+  start(publishing, std::move(next), now);
 }
 
 ClusterDelta Cluster::on_timer(TimePoint now, WallTime wall) {
@@ -349,44 +361,57 @@ ClusterDelta Cluster::on_timer(TimePoint now, WallTime wall) {
   join(delta, local_agent_.on_timer(now, wall));
   join(delta, apply(remote_agents_.take_unconfirmed(now)));
   join(delta, apply(drains_.on_timer(now, leading())));
-  std::vector<RecordWrite> writes;
   if (leading()) {
-    if (!adoption_) writes = editor_->on_timer(now, wall);
-    if (drop_saved_reports_at_ && editor_->recovering()) drop_saved_reports_at_.reset();
-    if (may_drop_tasks() && !drop_saved_reports_at_)
-      drop_saved_reports_at_ = now + Editor::kHandOver;
-    if (drop_saved_reports_at_ && now >= *drop_saved_reports_at_) {
-      drop_saved_reports_at_.reset();
-      join(delta, apply(table_.all_from_disk()));
-    }
-    if (terminations_.has_deletions() && !next_burial_) next_burial_ = now + Editor::kHandOver;
-    if (next_burial_ && now >= *next_burial_) {
-      join(delta, bury_abandoned(now));
-      // In front of the editor's writes, which the table does not contain yet.
-      const auto expired = take_expired_terminations(terminations_, table_);
-      writes.insert(writes.begin(), expired.begin(), expired.end());
-    }
+    on_publisher_timer(*publishing_, now, wall, delta);
   } else {
-    join(delta, apply(reported_.take_ended(table_, now)));
-    if (const auto withheld = merge_.replaced.take_expired(now); !withheld.empty()) {
-      join(delta, apply(withheld));
-      watch_completeness(now);
-    }
-    if (settled_at_ && now >= *settled_at_) {
-      settled_at_.reset();
-      complete_ = true;
-    }
-    if (merge_.complete_at && now >= *merge_.complete_at + kDropUnconfirmed) {
-      merge_.complete_at.reset();
-      writes = table_.unconfirmed();
-      table_.confirm();
-      claims_.collect(writes);
-      claims_.set_collecting(false);
-      append(writes, table_.all_from_disk());
-    }
+    on_follower_timer(now, delta);
   }
-  join(delta, loop_back(std::move(writes)));
   return delta;
+}
+
+void Cluster::on_publisher_timer(Publishing& publishing, TimePoint now, WallTime wall,
+                                 ClusterDelta& delta) {
+  std::vector<RecordWrite> writes;
+  if (!publishing.adoption) writes = publishing.editor.on_timer(now, wall);
+  std::optional<TimePoint>& drop_at = publishing.drop_saved_reports_at;
+  if (publishing.editor.recovering()) drop_at.reset();
+  if (may_drop_tasks(publishing) && !drop_at) drop_at = now + Editor::kHandOver;
+  if (drop_at && now >= *drop_at) {
+    drop_at.reset();
+    join(delta, apply(table_.all_from_disk()));
+  }
+  if (publishing.terminations.has_deletions() && !publishing.next_burial) {
+    publishing.next_burial = now + Editor::kHandOver;
+  }
+  if (publishing.next_burial && now >= *publishing.next_burial) {
+    join(delta, bury_abandoned(publishing, now));
+    // In front of the editor's writes, which the table does not contain yet.
+    const auto expired = take_expired_terminations(publishing.terminations, table_);
+    writes.insert(writes.begin(), expired.begin(), expired.end());
+  }
+  join(delta, loop_back(publishing, std::move(writes)));
+}
+
+void Cluster::on_follower_timer(TimePoint now, ClusterDelta& delta) {
+  join(delta, apply(reported_.take_ended(table_, now)));
+  if (const auto withheld = merge_.replaced.take_expired(now); !withheld.empty()) {
+    join(delta, apply(withheld));
+    watch_completeness(now);
+  }
+  if (settled_at_ && now >= *settled_at_) {
+    settled_at_.reset();
+    complete_ = true;
+  }
+  std::vector<RecordWrite> writes;
+  if (merge_.complete_at && now >= *merge_.complete_at + kDropUnconfirmed) {
+    merge_.complete_at.reset();
+    writes = table_.unconfirmed();
+    table_.confirm();
+    claims_.collect(writes);
+    claims_.set_collecting(false);
+    append(writes, table_.all_from_disk());
+  }
+  join(delta, finish(apply(writes)));
 }
 
 std::optional<TimePoint> Cluster::next_deadline() const {
@@ -394,84 +419,105 @@ std::optional<TimePoint> Cluster::next_deadline() const {
   const auto consider = [&first](std::optional<TimePoint> deadline) {
     if (deadline && (!first || *deadline < *first)) first = deadline;
   };
-  consider(settled_at_);
-  consider(drop_saved_reports_at_);
-  if (merge_.complete_at) consider(*merge_.complete_at + kDropUnconfirmed);
   consider(local_agent_.next_deadline());
   if (!busy()) consider(reuse_.next_deadline());
   consider(drains_.next_deadline());
-  consider(merge_.replaced.next_deadline());
   consider(remote_agents_.next_deadline());
-  consider(leading() ? next_burial_ : reported_.next_deadline());
-  if (wants_snapshot_) consider(asked_anew_ ? *asked_anew_ + kAskAnew : last_now_);
-  if (may_drop_tasks() && !drop_saved_reports_at_) consider(last_now_);
-  if (leading() && !adoption_) consider(editor_->next_deadline());
-  if (leading() && terminations_.has_deletions() && !next_burial_) consider(last_now_);
+  if (!leading()) {
+    consider(settled_at_);
+    if (merge_.complete_at) consider(*merge_.complete_at + kDropUnconfirmed);
+    consider(merge_.replaced.next_deadline());
+    consider(reported_.next_deadline());
+    return first;
+  }
+  const Publishing& publishing = *publishing_;
+  consider(publishing.drop_saved_reports_at);
+  consider(publishing.next_burial);
+  if (publishing.wants_snapshot) consider(asked_anew_ ? *asked_anew_ + kAskAnew : last_now_);
+  if (may_drop_tasks(publishing) && !publishing.drop_saved_reports_at) consider(last_now_);
+  if (!publishing.adoption) consider(publishing.editor.next_deadline());
+  if (publishing.terminations.has_deletions() && !publishing.next_burial) consider(last_now_);
   return first;
 }
 
+ClusterDelta Cluster::publish(Publishing& publishing, std::vector<RecordWrite> writes,
+                              std::vector<Said> said) {
+  ClusterDelta delta = apply(writes, std::move(said));
+  enqueue(publishing, std::move(writes));
+  return delta;
+}
+
+void Cluster::enqueue(Publishing& publishing, std::vector<RecordWrite> writes) const {
+  if (options_.replicated) append(publishing.outbox, std::move(writes));
+}
+
 /// The seam: what this node writes goes to its own view, and to the others by take_writes().
-ClusterDelta Cluster::loop_back(std::vector<RecordWrite> writes) {
+ClusterDelta Cluster::loop_back(Publishing& publishing, std::vector<RecordWrite> writes) {
   std::shared_ptr<Observation> done;
-  std::vector<Said> said;
-  if (leading()) said = editor_->take_said();
-  if (leading() && !adoption_ && !editor_->busy()) {
-    observed_ = observed_ || snapshot_in_work_;
-    if (std::exchange(snapshot_in_work_, false)) remote_agents_.on_snapshot_finished(last_now_);
-    if (editor_->take_lost_sight()) wants_snapshot_ = true;
-    done = std::exchange(in_work_, nullptr);
+  std::vector<Said> said = publishing.editor.take_said();
+  if (!publishing.adoption && !publishing.editor.busy()) {
+    observed_ = observed_ || publishing.snapshot_in_work;
+    if (std::exchange(publishing.snapshot_in_work, false)) {
+      publishing.handovers.on_snapshot_finished(last_now_);
+    }
+    if (publishing.editor.take_lost_sight()) publishing.wants_snapshot = true;
+    done = std::exchange(publishing.in_work, nullptr);
     // A snapshot taken while the master recovers lacks what has not come back: not yet complete.
-    if (observed_ && !editor_->recovering()) complete_ = true;
-    if (observed_ && waiting_.empty() && claims_.has_received()) append(writes, settle_claims());
+    if (observed_ && !publishing.editor.recovering()) complete_ = true;
+    if (observed_ && publishing.waiting.empty() && claims_.has_received()) {
+      append(writes, settle_claims(publishing));
+    }
   }
-  ClusterDelta delta = apply(writes, Table::Source::node, std::move(said));
-  if (leading() && observed_ && !table_.all_confirmed()) {
+  ClusterDelta delta = publish(publishing, std::move(writes), std::move(said));
+  if (observed_ && !table_.all_confirmed()) {
     // What was not adopted (lead()), and the first snapshot has not named either.
     auto unnamed = table_.unconfirmed_tasks();
     table_.confirm();
-    join(delta, apply(unnamed));
-    append(writes, std::move(unnamed));
+    join(delta, publish(publishing, std::move(unnamed)));
   }
   if (done != nullptr) {
-    auto ends = terminations_.observe(*done);
-    const auto is_missing = [this](const AgentId& id) { return !editor_->is_listed(id); };
-    editor_->end_agents(replaced_agents(table_, done->agents, is_missing), ends);
-    if (!ends.empty()) join(delta, apply(ends));
-    append(writes, std::move(ends));
+    auto ends = publishing.terminations.observe(*done);
+    const auto is_missing = [&publishing](const AgentId& id) {
+      return !publishing.editor.is_listed(id);
+    };
+    publishing.editor.end_agents(replaced_agents(table_, done->agents, is_missing), ends);
+    join(delta, publish(publishing, std::move(ends)));
     join(delta, apply(drains_.remove_terminated(*done)));
   }
-  if (leading() && options_.replicated) {
-    mark_complete(writes);
+  if (options_.replicated) {
+    mark_complete(publishing);
     if (table_.complete_record()) {
-      append(writes, reported_.unmark_all());
+      enqueue(publishing, reported_.unmark_all());
     } else if (done != nullptr) {
-      append(writes, reported_.mark(*done));
+      enqueue(publishing, reported_.mark(*done));
     }
-    append(writes_, std::move(writes));
   }
   return finish(std::move(delta));
 }
 
-void Cluster::mark_complete(std::vector<RecordWrite>& writes) {
-  if (!complete_ || !observed_ || busy()) return;
+void Cluster::mark_complete(Publishing& publishing) {
+  if (!complete_ || !observed_ || publishing.busy()) return;
   // While a master recovers, this node's disk is not the whole: others would drop what it lacks.
-  if (!is_verified() && (!table_.complete_record() || has_unpublished_agents_)) return;
-  if (std::exchange(has_unpublished_agents_, false)) {
+  if (!is_verified(publishing) &&
+      (!table_.complete_record() || publishing.has_unpublished_agents)) {
+    return;
+  }
+  if (std::exchange(publishing.has_unpublished_agents, false)) {
     // The record counts the saved agents that are still held, and followers wait for all of them.
     for (const auto& [id, agent] : table_.agents()) {
-      writes.push_back(table_.read(shard_of(*agent), record_key(id)));
+      publishing.outbox.push_back(table_.read(shard_of(*agent), record_key(id)));
     }
   }
   const CompleteRecord now{table_.agents().size(), table_.speakers().size()};
   if (table_.complete_record() == now) return;
   auto encoded = encode(now);
   if (!encoded) return;
-  writes.push_back({{ShardKind::masters, {}}, complete_key(), std::move(*encoded)});
-  table_.apply({&writes.back(), 1});
+  publishing.outbox.push_back({{ShardKind::masters, {}}, complete_key(), std::move(*encoded)});
+  table_.apply({&publishing.outbox.back(), 1});
 }
 
 ClusterDelta Cluster::note_for_succession(ClusterDelta delta) {
-  if (leading()) succession_.note(delta, detects_new_tasks());
+  if (leading()) publishing_->succession.note(delta, detects_new_tasks(*publishing_));
   return delta;
 }
 
@@ -480,10 +526,12 @@ ClusterDelta Cluster::note_for_succession(ClusterDelta delta) {
 ClusterDelta Cluster::finish(ClusterDelta delta) {
   watch_endpoints(delta);
   if (const auto ended = reuse_.take_ended(); !ended.empty()) join(delta, end_tasks(ended));
-  if (leading() && !adoption_) {
-    auto writes = succession_.reconcile(editor_->held_tasks(), !editor_->busy());
+  if (leading() && !publishing_->adoption) {
+    Publishing& publishing = *publishing_;
+    auto writes =
+        publishing.succession.reconcile(publishing.editor.held_tasks(), !publishing.editor.busy());
     if (!writes.empty()) join(delta, table_.apply(writes));
-    if (options_.replicated) append(writes_, std::move(writes));
+    enqueue(publishing, std::move(writes));
   }
   delta.complete = complete_;
   return delta;
@@ -497,10 +545,10 @@ bool Cluster::is_unverified(const TaskKey& key, const TaskRow& row) const {
   if (row.from_disk || (speaker && speaker->held_tasks().holds(key))) return true;
   if ((!row.is_local() && !table_.is_confirmed(row)) || is_unreported(table_, row)) return true;
   if (!leading()) return false;
+  const Editor& editor = publishing_->editor;
   // A local report stays as it was when its agent vanished, if the daemon stopped too.
-  return row.value->host_down() || editor_->held_tasks().holds(key) ||
-         (row.is_local() && editor_->held_agents().holds(*row.agent) &&
-          is_speaker_down(*row.agent));
+  return row.value->host_down() || editor.held_tasks().holds(key) ||
+         (row.is_local() && editor.held_agents().holds(*row.agent) && is_speaker_down(*row.agent));
 }
 
 bool Cluster::is_speaker_down(const AgentId& agent) const {
@@ -514,28 +562,29 @@ void Cluster::watch_endpoints(const ClusterDelta& delta) {
   const Speaker* const speaker = local_agent_.speaker();
   std::uint64_t begun = 0;
   bool any = !table_.all_confirmed() || table_.from_disk() > 0;
-  for (const HoldDown<TaskKey>* const held :
-       {leading() ? &editor_->held_tasks() : nullptr, speaker ? &speaker->held_tasks() : nullptr}) {
-    begun += held != nullptr ? held->holds_begun() : 0;
-    any = any || (held != nullptr && held->size() > 0);
-  }
-  if (leading() && !table_.speakers().empty()) {
-    begun += editor_->held_agents().holds_begun();
-    any = any || editor_->held_agents().size() > 0;
-  }
+  const auto count_holds = [&](const auto& held) {
+    begun += held.holds_begun();
+    any = any || held.size() > 0;
+  };
   const auto goes_down = [](const Change<Task>& change) {
     return change.after && change.after->host_down && !(change.before && change.before->host_down);
   };
   const auto loses_report = [](const Change<Task>& change) {
     return change.before && change.before->told && change.after && !change.after->told;
   };
+  if (speaker != nullptr) count_holds(speaker->held_tasks());
+  bool is_adopting = false;
+  if (leading()) {
+    count_holds(publishing_->editor.held_tasks());
+    if (!table_.speakers().empty()) count_holds(publishing_->editor.held_agents());
+    if (std::ranges::any_of(delta.tasks, goes_down)) reuse_.request_scan(last_now_);
+    is_adopting = publishing_->adoption.has_value();
+  }
   if (std::ranges::any_of(delta.tasks, loses_report)) reuse_.request_scan(last_now_);
   const bool has_new_holds = std::exchange(holds_begun_, begun) != begun;
   const bool has_cleared = std::exchange(had_unverified_, any) && !any;
-  if (has_new_holds || has_cleared || (leading() && std::ranges::any_of(delta.tasks, goes_down))) {
-    reuse_.request_scan(last_now_);
-  }
-  if (adoption_) return;
+  if (has_new_holds || has_cleared) reuse_.request_scan(last_now_);
+  if (is_adopting) return;
   reuse_.note(delta, last_now_);
   // During a snapshot, the tasks that it omits are not held yet.
   if (!busy()) reuse_.scan(last_now_);
@@ -544,7 +593,6 @@ void Cluster::watch_endpoints(const ClusterDelta& delta) {
 /// Removes unverified tasks. Those that this node does not write leave only its own view.
 ClusterDelta Cluster::end_tasks(const std::set<TaskKey>& keys) {
   std::vector<RecordWrite> own;
-  std::vector<RecordWrite> published;
   std::vector<RecordWrite> local;
   Observation reported;
   for (const TaskKey& key : keys) {
@@ -560,13 +608,21 @@ ClusterDelta Cluster::end_tasks(const std::set<TaskKey>& keys) {
     } else if (row.is_local()) {
       reported.tasks_gone.push_back({key, GoneReason::terminal});
     }
-    if (leading()) editor_->end_task(key, published);
   }
-  append(published, terminations_.observe(reported));
-  ClusterDelta delta = apply(local);
-  join(delta, apply(published));
+  ClusterDelta delta;
+  if (leading()) {
+    std::vector<RecordWrite> published;
+    for (const TaskKey& key : keys) publishing_->editor.end_task(key, published);
+    append(published, publishing_->terminations.observe(reported));
+    delta = apply(local);
+    join(delta, publish(*publishing_, std::move(published)));
+  } else {
+    // A follower hides another node's report with a termination record in its own view.
+    const std::vector<RecordWrite> terminations = Terminations{table_}.observe(reported);
+    delta = apply(local);
+    join(delta, apply(terminations));
+  }
   join(delta, local_agent_.write(std::move(own)));
-  if (options_.replicated) append(writes_, std::move(published));
   return delta;
 }
 
@@ -590,7 +646,7 @@ Result<ClusterDelta, DecodeError> Cluster::restore(std::span<const std::byte> by
   while (saved->remaining() > 0) {
     std::vector<RecordWrite> writes = saved->next(kRestoredPart);
     std::vector<Said> tasks = decode_tasks(writes);
-    if (leading()) editor_->adopt_some(writes, Editor::Source::saved, tasks);
+    if (leading()) publishing_->editor.adopt_some(writes, Editor::Source::saved, tasks);
     ClusterDelta part = table_.apply(writes, Table::Source::disk, std::move(tasks));
     part.complete = complete_ && saved->remaining() == 0;
     if (tell) tell(part);
@@ -606,12 +662,13 @@ Result<ClusterDelta, DecodeError> Cluster::restore(std::span<const std::byte> by
   reuse_.scan_on_next_start();
   drains_.on_restored(now);
   if (!leading()) return delta;
-  auto corrected = editor_->settle(now, wall);
+  Publishing& publishing = *publishing_;
+  auto corrected = publishing.editor.settle(now, wall);
   ClusterDelta rest = follow_up(other_records, delta);
   table_.confirm();
-  succession_.adopt_all();
-  for (const auto& [key, row] : table_.rows()) terminations_.adopt(key, row);
-  join(rest, loop_back(std::move(corrected)));
+  publishing.succession.adopt_all();
+  for (const auto& [key, row] : table_.rows()) publishing.terminations.adopt(key, row);
+  join(rest, loop_back(publishing, std::move(corrected)));
   if (tell && !rest.empty()) tell(rest);
   join(delta, std::move(rest));
   return delta;
@@ -635,11 +692,12 @@ Cluster::Status Cluster::status(TimePoint) const {
     status.held_since = speaker->held_since();
   }
   if (!leading()) return status;
-  status.recovering = editor_->recovering();
-  status.held_tasks += editor_->held_tasks().size();
-  status.held_agents = editor_->held_agents().size();
-  status.held_frameworks = editor_->held_frameworks().size();
-  const auto since = editor_->held_since();
+  const Editor& editor = publishing_->editor;
+  status.recovering = editor.recovering();
+  status.held_tasks += editor.held_tasks().size();
+  status.held_agents = editor.held_agents().size();
+  status.held_frameworks = editor.held_frameworks().size();
+  const auto since = editor.held_since();
   if (since && (!status.held_since || *since < *status.held_since)) status.held_since = since;
   return status;
 }
@@ -647,7 +705,7 @@ Cluster::Status Cluster::status(TimePoint) const {
 std::vector<Problem> Cluster::take_problems() {
   std::vector<Problem> all = std::exchange(problems_, {});
   append(all, table_.take_problems());
-  if (leading()) append(all, editor_->take_problems());
+  if (leading()) append(all, publishing_->editor.take_problems());
   if (Speaker* const speaker = local_agent_.speaker()) append(all, speaker->take_problems());
   return all;
 }
@@ -655,11 +713,6 @@ std::vector<Problem> Cluster::take_problems() {
 // ---- replication -------------------------------------------------------------------------------
 
 // What replication brings: to a follower, who becomes what is published, and to who leads.
-
-PublisherState Cluster::standing() const noexcept {
-  if (!leading()) return PublisherState::follower;
-  return observed_ ? PublisherState::publishing : PublisherState::taking_over;
-}
 
 ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint now) {
   last_now_ = now;
@@ -703,54 +756,68 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
   ClusterDelta delta = apply(of_agents);
   remote_agents_.on_received(of_agents, now);
   join(delta, apply(drains_.receive(writes, now)));
-  if (!leading()) {
-    claims_.collect(others);
-    for (const RecordWrite& write : others) merge_.removed_locally.erase(write.key);
-    join(delta, overrides_.empty() ? apply(others) : apply(overrides_.filter_published(others)));
-    join(delta,
-         apply(merge_.replaced.on_received(table_, others, published_agents_are_current_, now)));
-    watch_completeness(now);
-    return finish(std::move(delta));
+  if (leading()) {
+    resolve_conflicts(*publishing_, others, delta);
+    if (claims_.has_received() || !of_agents.empty()) join(delta, loop_back(*publishing_, {}));
+  } else {
+    merge_records(others, now, delta);
   }
+  return finish(std::move(delta));
+}
+
+void Cluster::merge_records(std::span<const RecordWrite> writes, TimePoint now,
+                            ClusterDelta& delta) {
+  claims_.collect(writes);
+  for (const RecordWrite& write : writes) merge_.removed_locally.erase(write.key);
+  join(delta, overrides_.empty() ? apply(writes) : apply(overrides_.filter_published(writes)));
+  join(delta,
+       apply(merge_.replaced.on_received(table_, writes, published_agents_are_current_, now)));
+  watch_completeness(now);
+}
+
+/// Accepts or overwrites each record of another publisher; see resolve_conflict().
+void Cluster::resolve_conflicts(Publishing& publishing, std::span<const RecordWrite> writes,
+                                ClusterDelta& delta) {
+  const PublisherState state = observed_ ? PublisherState::publishing : PublisherState::taking_over;
   std::vector<RecordWrite> news;
-  for (const RecordWrite& write : others) {
+  for (const RecordWrite& write : writes) {
     if (write.shard.kind == ShardKind::claims || write.key.kind > RecordKind::speaker) continue;
     RecordWrite own = table_.read(write.shard, write.key);
     const bool same = own.value == write.value;
     // Any publisher's record is newer than the saved state.
     const Resolution verdict =
-        editor_->is_stale(write)
+        publishing.editor.is_stale(write)
             ? Resolution::accept
-            : resolve_conflict(standing(), same, !same && editor_->has_named(write));
-    if (verdict == Resolution::overwrite) writes_.push_back(std::move(own));
+            : resolve_conflict(state, same, !same && publishing.editor.has_named(write));
+    if (verdict == Resolution::overwrite) publishing.outbox.push_back(std::move(own));
     if (verdict != Resolution::accept) continue;
     // What this node has published since of the same thing may stand above it by now, and gossip
     // does not bring a node its own words: so it is said again.
-    writes_.push_back(write);
+    publishing.outbox.push_back(write);
     news.push_back(write);
   }
-  editor_->adopt_some(news);
+  publishing.editor.adopt_some(news);
   join(delta, apply(news));
-  join(delta, hear_instances(others));
-  if (claims_.has_received() || !of_agents.empty()) join(delta, loop_back({}));
-  return finish(std::move(delta));
+  join(delta, hear_instances(publishing, state, writes));
 }
 
 /// While leading: takes a former publisher's late records of the tasks that this node does not
 /// track yet, and overwrites all others.
-ClusterDelta Cluster::hear_instances(std::span<const RecordWrite> writes) {
+ClusterDelta Cluster::hear_instances(Publishing& publishing, PublisherState state,
+                                     std::span<const RecordWrite> writes) {
   ClusterDelta delta;
   for (const RecordWrite& write : writes) {
     if (write.key.kind != RecordKind::instance || !is_in_place(write)) continue;
     const auto key = parse_mark_key(write.key);
     if (!key) continue;
     RecordWrite own = table_.read_instance(*key, write.shard.agent);
-    const Resolution verdict = resolve_conflict(standing(), own == write, succession_.tracks(*key));
-    if (verdict == Resolution::overwrite) writes_.push_back(std::move(own));
+    const Resolution verdict =
+        resolve_conflict(state, own == write, publishing.succession.tracks(*key));
+    if (verdict == Resolution::overwrite) publishing.outbox.push_back(std::move(own));
     if (verdict != Resolution::accept) continue;
-    writes_.push_back(write);
+    publishing.outbox.push_back(write);
     join(delta, table_.apply({&write, 1}));
-    if (!adoption_) succession_.adopt(*key);
+    if (!publishing.adoption) publishing.succession.adopt(*key);
   }
   return delta;
 }
@@ -761,12 +828,12 @@ std::vector<RecordWrite> Cluster::take_claims() {
   return claims_.take_outgoing();
 }
 
-std::vector<RecordWrite> Cluster::settle_claims() {
+std::vector<RecordWrite> Cluster::settle_claims(Publishing& publishing) {
   std::vector<RecordWrite> heard = claims_.take_received();
-  auto writes = editor_->claim(heard);
+  auto writes = publishing.editor.claim(heard);
   for (RecordWrite& claim : heard) {
     claim.value.reset();
-    writes_.push_back(std::move(claim));
+    publishing.outbox.push_back(std::move(claim));
   }
   return writes;
 }
@@ -784,10 +851,9 @@ void Cluster::watch_completeness(TimePoint now) {
 
 // Speakers: what this node says of its own agent, and what it hears of others.
 
-ClusterDelta Cluster::apply(std::span<const RecordWrite> writes, Table::Source source,
-                            std::vector<Said> said) {
+ClusterDelta Cluster::apply(std::span<const RecordWrite> writes, std::vector<Said> said) {
   if (writes.empty()) return {};
-  ClusterDelta delta = table_.apply(writes, source, std::move(said));
+  ClusterDelta delta = table_.apply(writes, Table::Source::node, std::move(said));
   join(delta, follow_up(writes, delta));
   return delta;
 }
@@ -795,29 +861,24 @@ ClusterDelta Cluster::apply(std::span<const RecordWrite> writes, Table::Source s
 /// What follows from writes that have just changed the view by `delta`.
 ClusterDelta Cluster::follow_up(std::span<const RecordWrite> writes, const ClusterDelta& delta) {
   if (leading()) {
-    const RemoteAgentShards::Work work = remote_agents_.on_applied(writes, *editor_, last_now_);
-    wants_snapshot_ = wants_snapshot_ || work.needs_snapshot;
-    if (work.needs_review && !next_burial_) next_burial_ = last_now_ + Editor::kHandOver;
-    tell_publisher(delta);
-    terminations_.confirm(writes);
-    succession_.note(delta, detects_new_tasks());
+    Publishing& publishing = *publishing_;
+    const ReportHandovers::Work work =
+        publishing.handovers.on_applied(writes, publishing.editor, last_now_);
+    publishing.wants_snapshot = publishing.wants_snapshot || work.needs_snapshot;
+    if (work.needs_review && !publishing.next_burial) {
+      publishing.next_burial = last_now_ + Editor::kHandOver;
+    }
+    tell_publisher(publishing.editor, delta);
+    publishing.terminations.confirm(writes);
+    publishing.succession.note(delta, detects_new_tasks(publishing));
   }
   return local_agent_.resign_if_reported(writes);
 }
 
-/// What is seen of told tasks uses VIPs and weighs; who publishes has to know.
-void Cluster::tell_publisher(const ClusterDelta& delta) {
-  for (const Change<Task>& change : delta.tasks) {
-    const bool was = change.before && change.before->told;
-    const bool is = change.after && change.after->told;
-    if (!was && !is) continue;
-    editor_->told(key_of(is ? *change.after : *change.before), is ? change.after.get() : nullptr);
-  }
-}
-
 bool Cluster::take_wants_snapshot(TimePoint now) {
-  if (!wants_snapshot_ || (asked_anew_ && now - *asked_anew_ < kAskAnew)) return false;
-  wants_snapshot_ = false;
+  if (!leading() || !publishing_->wants_snapshot) return false;
+  if (asked_anew_ && now - *asked_anew_ < kAskAnew) return false;
+  publishing_->wants_snapshot = false;
   asked_anew_ = now;
   return true;
 }
@@ -827,7 +888,7 @@ bool Cluster::take_wants_snapshot(TimePoint now) {
 ClusterDelta Cluster::observe_agent(const Observation& observation, TimePoint now, WallTime wall) {
   last_now_ = now;
   ClusterDelta delta = local_agent_.observe(observation, now, wall);
-  if (leading()) join(delta, loop_back({}));
+  if (leading()) join(delta, loop_back(*publishing_, {}));
   return finish(std::move(delta));
 }
 
@@ -835,26 +896,27 @@ ClusterDelta Cluster::agent_silent(TimePoint now) {
   if (!local_agent_.expects_response()) return finish({});
   last_now_ = now;
   ClusterDelta delta = local_agent_.on_agent_silent();
-  if (leading()) join(delta, loop_back({}));
+  if (leading()) join(delta, loop_back(*publishing_, {}));
   return finish(std::move(delta));
 }
 
 // ---- other agents ----------------------------------------------------------------------------
 
 /// Who publishes has said by now, as far as the master knows, what runs on agents that are silent.
-bool Cluster::may_drop_tasks() const {
+bool Cluster::may_drop_tasks(const Publishing& publishing) const {
   // A master that recovers has not said yet what runs on agents that are silent.
-  return leading() && observed_ && complete_ && !busy() && !editor_->recovering() &&
+  return observed_ && complete_ && !publishing.busy() && !publishing.editor.recovering() &&
          table_.from_disk() > 0;
 }
 
 /// Leading: shards that nobody writes any more are emptied, once what they say stands elsewhere or
 /// is nobody's.
-ClusterDelta Cluster::bury_abandoned(TimePoint now) {
+ClusterDelta Cluster::bury_abandoned(Publishing& publishing, TimePoint now) {
   const Speaker* const speaker = local_agent_.speaker();
-  const auto work = remote_agents_.review(speaker ? &speaker->agent() : nullptr, observed_, now);
-  next_burial_ = work.needs_review ? now : now + Editor::kHandOver;
-  wants_snapshot_ = wants_snapshot_ || work.needs_snapshot;
+  const auto work =
+      publishing.handovers.review(speaker ? &speaker->agent() : nullptr, observed_, now);
+  publishing.next_burial = work.needs_review ? now : now + Editor::kHandOver;
+  publishing.wants_snapshot = publishing.wants_snapshot || work.needs_snapshot;
   ClusterDelta delta;
   for (const AgentId& id : work.obsolete) join(delta, local_agent_.delete_report(id));
   return delta;

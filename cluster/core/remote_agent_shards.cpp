@@ -37,20 +37,15 @@ std::optional<TimePoint> RemoteAgentShards::next_deadline() const {
   return first;
 }
 
-void RemoteAgentShards::begin_term() {
-  unknown_since_.clear();
-  handovers_.clear();
-}
-
-void RemoteAgentShards::adopt(Editor& editor, TimePoint now) {
+void ReportHandovers::adopt(Editor& editor, TimePoint now) {
   for (const auto& [id, speaker] : table_.speakers()) {
     editor.set_speaker(id, !speaker.resigned, now);
     if (speaker.resigned) handovers_.try_emplace(id);
   }
 }
 
-RemoteAgentShards::Work RemoteAgentShards::on_applied(std::span<const RecordWrite> writes,
-                                                      Editor& editor, TimePoint now) {
+ReportHandovers::Work ReportHandovers::on_applied(std::span<const RecordWrite> writes,
+                                                  Editor& editor, TimePoint now) {
   Work work;
   for (const RecordWrite& write : writes) {
     if (write.key.kind != RecordKind::speaker) continue;
@@ -68,18 +63,18 @@ RemoteAgentShards::Work RemoteAgentShards::on_applied(std::span<const RecordWrit
   return work;
 }
 
-void RemoteAgentShards::on_snapshot_started() {
+void ReportHandovers::on_snapshot_started() {
   for (auto& [id, handover] : handovers_) handover.has_snapshot = true;
 }
 
-void RemoteAgentShards::on_snapshot_finished(TimePoint now) {
+void ReportHandovers::on_snapshot_finished(TimePoint now) {
   for (auto& [id, handover] : handovers_) {
     if (handover.has_snapshot && !handover.published_at) handover.published_at = now;
   }
 }
 
-RemoteAgentShards::Work RemoteAgentShards::review(const AgentId* own, bool has_snapshot,
-                                                  TimePoint now) {
+ReportHandovers::Work ReportHandovers::review(const AgentId* own, bool has_snapshot,
+                                              TimePoint now) {
   Work work;
   for (const auto& [id, speaker] : table_.speakers()) {
     if (work.obsolete.size() == kMaxObsoleteReports) {

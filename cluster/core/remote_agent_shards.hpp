@@ -14,11 +14,29 @@
 namespace muster::cluster {
 
 /// Tracks the shards in which nodes report the tasks of their local agents. Every node drops the
-/// saved tasks that a reporter does not confirm. The publisher also finds the obsolete shards.
+/// saved tasks that a reporter does not confirm.
 class RemoteAgentShards {
  public:
   /// Gossip delivers a young shard change by change, so its tasks can arrive after its reporter.
   static constexpr Duration kConfirmationTime{2'000};
+
+  explicit RemoteAgentShards(const Table& table) : table_{table} {}
+
+  /// Takes replicated records that the table already contains.
+  void on_received(std::span<const RecordWrite> writes, TimePoint now);
+  /// Returns the deletions of the saved tasks that their reporter has not confirmed in time.
+  std::vector<RecordWrite> take_unconfirmed(TimePoint now);
+  std::optional<TimePoint> next_deadline() const;
+
+ private:
+  const Table& table_;
+  std::map<AgentId, TimePoint> confirmation_deadlines_;
+};
+
+/// The publisher's part for the same shards. It takes back the tasks of reporters that resign, and
+/// finds the obsolete shards. It lasts for one term.
+class ReportHandovers {
+ public:
   /// How long a report is kept after Mesos has forgotten its agent.
   static constexpr Duration kRetention = std::chrono::hours{1};
 
@@ -29,18 +47,8 @@ class RemoteAgentShards {
     std::vector<AgentId> obsolete = {};  // the agents whose reports must be deleted
   };
 
-  explicit RemoteAgentShards(const Table& table) : table_{table} {}
+  explicit ReportHandovers(const Table& table) : table_{table} {}
 
-  /// Takes replicated records that the table already contains.
-  void on_received(std::span<const RecordWrite> writes, TimePoint now);
-  /// Returns the deletions of the saved tasks that their reporter has not confirmed in time.
-  std::vector<RecordWrite> take_unconfirmed(TimePoint now);
-  std::optional<TimePoint> next_deadline() const;
-
-  // Only the publisher calls the other functions.
-
-  /// Forgets the state of an earlier term.
-  void begin_term();
   /// Passes the known reporters to a new editor.
   void adopt(Editor& editor, TimePoint now);
   /// Takes any records that the table already contains.
@@ -60,7 +68,6 @@ class RemoteAgentShards {
   };
 
   const Table& table_;
-  std::map<AgentId, TimePoint> confirmation_deadlines_;
   std::map<AgentId, TimePoint> unknown_since_;  // to Mesos
   std::map<AgentId, Handover> handovers_;
 };

@@ -80,9 +80,4 @@ void Terminations::adopt(const TaskKey& key, const TaskRow& row) {
   if (!row.is_local()) schedule_deletion({row.shard_of(*record), record_key(key), std::nullopt});
 }
 
-void Terminations::clear() {
-  terminated_.clear();
-  deletions_.clear();
-}
-
 }  // namespace muster::cluster

@@ -23,7 +23,6 @@ class Terminations {
   void confirm(std::span<const RecordWrite> writes);
   /// Tracks a termination record from another publisher or from an earlier run of this node.
   void adopt(const TaskKey&, const TaskRow&);
-  void clear();
 
   void schedule_deletion(RecordWrite deletion) { deletions_.push_back(std::move(deletion)); }
   bool has_deletions() const noexcept { return !deletions_.empty(); }
