@@ -43,12 +43,8 @@ bool WorkQueue::advance(Work& work, Gossip& core, Effects& fx) {
   }
   if (auto* begin = std::get_if<BeginPublishing>(&work)) {
     core.begin_publishing(std::move(begin->prefixes), Clock::now(), fx);
-  } else if (auto* change = std::get_if<SetOwnership>(&work); change != nullptr && change->owned) {
-    core.own(change->shard, Clock::now(), fx);
-  } else if (change != nullptr) {
-    core.disown(change->shard);
   } else {
-    core.stop_publishing();
+    std::get<Call>(work)(core, fx);
   }
   return true;
 }

@@ -27,14 +27,12 @@ class WorkQueue {
     /// Grouping produces one delta per shard, whatever the order of `writes`.
     std::map<std::string, std::vector<RecordWrite>> by_shard{};
   };
+  /// Not a Call, because cancel_begin_publishing() must find it.
   struct BeginPublishing {
     std::vector<std::string> prefixes;
   };
-  struct StopPublishing {};
-  struct SetOwnership {
-    std::string shard;
-    bool owned = false;
-  };
+  /// A short call to the core that must keep its place among the writes.
+  using Call = std::function<void(Gossip&, Effects&)>;
   struct Snapshot {
     struct ShardCopy {
       ShardHead head;
@@ -44,7 +42,7 @@ class WorkQueue {
     std::map<std::string, ShardCopy> shards{};
     std::vector<RecordWrite> records{};
   };
-  using Work = std::variant<Publish, BeginPublishing, SetOwnership, StopPublishing, Snapshot>;
+  using Work = std::variant<Publish, BeginPublishing, Call, Snapshot>;
 
   struct Callbacks {
     std::function<void(Effects&)> perform;  // carries out the effects, and clears them
