@@ -6,7 +6,7 @@ muster_library(network::core
   DEPENDS muster::base Boost::json)
 
 muster_library(network::io
-  HEADERS io/state_directory.hpp io/links.hpp io/listeners.hpp io/rule_writer.hpp io/rules.hpp io/rules_schema.hpp io/uplinks.hpp
+  HEADERS io/state_directory.hpp io/links.hpp io/listeners.hpp io/rules.hpp io/rules_schema.hpp io/uplinks.hpp
     io/policy/policy_egress.hpp io/policy/policy_rule_writer.hpp io/policy/policy_reader.hpp io/policy/policy_remote.hpp io/policy/policy_schema.hpp io/policy/policy_table.hpp
   SOURCES io/state_directory.cpp io/links.cpp io/links_source_routing.cpp io/listeners.cpp io/rules.cpp io/rules_schema.cpp io/uplinks.cpp
     io/policy/policy_egress.cpp io/policy/policy_rule_writer.cpp io/policy/policy_reader.cpp io/policy/policy_remote.cpp io/policy/policy_schema.cpp io/policy/policy_table.cpp
@@ -37,9 +37,9 @@ muster_library(network::overlay
     io/bgp/bgp_sessions.hpp io/bgp/vip_lease.hpp io/bgp/vip_obstacles.hpp
     io/overlay/container_links.hpp io/overlay/kernel_requirements.hpp io/overlay/overlay_inspection.hpp io/overlay/path_checks.hpp
     io/policy/egress_filter.hpp io/policy/policy_connections.hpp io/policy/policy_enforcer.hpp io/direct/direct_guard.hpp io/direct/direct_router.hpp io/direct/route_probe.hpp
-  SOURCES io/overlay/overlay.cpp io/overlay/overlay_reconciler.cpp io/overlay/path_probe.cpp io/overlay/pmtu_prober.cpp io/overlay/removal.cpp io/overlay/tunnel.cpp io/overlay/tunnel_device.cpp io/overlay/tunnel_entries.cpp io/overlay/tunnel_guard.cpp
+  SOURCES io/overlay/overlay.cpp io/overlay/overlay_reconciler.cpp io/overlay/path_probe.cpp io/overlay/pmtu_prober.cpp io/overlay/removal.cpp io/overlay/tunnel.cpp io/overlay/tunnel_entries.cpp io/overlay/tunnel_guard.cpp
     io/overlay/tunnel_watch.cpp io/bgp/bgp_sessions.cpp io/bgp/vip_lease.cpp io/bgp/vip_obstacles.cpp
     io/overlay/container_links.cpp io/overlay/kernel_requirements.cpp io/overlay/overlay_inspection.cpp io/overlay/path_checks.cpp
     io/overlay/path_checks_firewall.cpp
     io/policy/egress_filter.cpp io/policy/policy_connections.cpp io/policy/policy_enforcer.cpp io/direct/direct_guard.cpp io/direct/direct_router.cpp io/direct/route_probe.cpp
-  DEPENDS muster::network::io muster::base::firewall muster::base::io)
+  DEPENDS muster::network::io muster::base::firewall muster::base::vxlan muster::base::io)

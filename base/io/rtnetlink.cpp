@@ -289,4 +289,15 @@ void begin_link_change(netlink::Writer& out, netlink::Socket& socket, std::uint3
   out.begin(RTM_NEWLINK, NLM_F_REQUEST, socket.next_sequence(), header);
 }
 
+Result<void> remove_link(netlink::Socket& socket, std::uint32_t index) {
+  ifinfomsg info{};
+  info.ifi_index = static_cast<int>(index);
+  netlink::Writer out;
+  out.begin(RTM_DELLINK, NLM_F_REQUEST | NLM_F_ACK, socket.next_sequence(), info);
+  out.end();
+  auto done = socket.transact(out.bytes());
+  if (!done && done.error().value() == ENODEV) return {};
+  return done;
+}
+
 }  // namespace muster::rtnl

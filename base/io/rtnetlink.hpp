@@ -91,6 +91,8 @@ Result<std::optional<Link>> find_link(netlink::Socket& socket, std::uint32_t ind
 /// any kind that are attached to that bridge.
 Result<std::vector<Link>> links(netlink::Socket& socket, std::string_view kind,
                                 std::uint32_t master = 0);
+/// Succeeds if the link does not exist.
+Result<void> remove_link(netlink::Socket& socket, std::uint32_t index);
 
 struct Address {
   IpAddress address;

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <array>
 #include <compare>
 #include <cstdint>
 #include <map>
@@ -11,31 +10,17 @@
 #include "base/container_network.hpp"
 #include "base/endpoint.hpp"
 #include "base/prefix.hpp"
+#include "base/vxlan.hpp"
 
 /// Derives the entries of the VXLAN device from the subnet allocations.
 namespace muster::network {
 
-using Mac = std::array<std::uint8_t, 6>;
+using vxlan::FdbEntry;
+using vxlan::Mac;
+using vxlan::Neighbor;
+using vxlan::tunnel_mac;
+using vxlan::tunnel_overhead;
 
-/// Returns the MAC address of a node's tunnel device. It is derived from the node's address, so it
-/// needs no announcement and survives reboots.
-Mac tunnel_mac(const IpAddress& node);
-
-/// Returns the encapsulation overhead in bytes: Ethernet, VXLAN, UDP and IP.
-std::uint32_t tunnel_overhead(Family underlay) noexcept;
-
-/// Maps the next hop for a remote subnet to a MAC address.
-struct Neighbor {
-  IpAddress address;
-  Mac mac{};
-  friend auto operator<=>(const Neighbor&, const Neighbor&) = default;
-};
-/// Maps a MAC address to the node that receives its packets (an FDB entry).
-struct FdbEntry {
-  Mac mac{};
-  IpAddress node;
-  friend auto operator<=>(const FdbEntry&, const FdbEntry&) = default;
-};
 struct TunnelRoute {
   Prefix to;
   std::uint32_t metric = 0;          // 0 is the kernel's default

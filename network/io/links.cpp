@@ -116,17 +116,6 @@ Result<void> create(netlink::Socket& socket, const VethPair& pair) {
   return done;
 }
 
-Result<void> remove(netlink::Socket& socket, std::uint32_t index) {
-  ifinfomsg info{};
-  info.ifi_index = static_cast<int>(index);
-  netlink::Writer out;
-  out.begin(RTM_DELLINK, NLM_F_REQUEST | NLM_F_ACK, socket.next_sequence(), info);
-  out.end();
-  auto done = socket.transact(out.bytes());
-  if (!done && done.error().value() == ENODEV) return {};
-  return done;
-}
-
 MacAddress mac_for(const IpAddress& container) {
   const IpAddress::V4 low = container.v4();
   return {0x02, 0x6d, low[0], low[1], low[2], low[3]};

@@ -33,8 +33,6 @@ struct VethPair {
 };
 /// Creates a veth pair. Fails with EEXIST if either name is in use.
 Result<void> create(netlink::Socket& socket, const VethPair& pair);
-/// Succeeds if the link does not exist.
-Result<void> remove(netlink::Socket& socket, std::uint32_t index);
 
 /// Returns a container's default MAC address, which is derived from its IPv4 address.
 MacAddress mac_for(const IpAddress& container);

@@ -14,12 +14,12 @@
 #include <linux/rtnetlink.h>
 
 #include "base/container_network.hpp"
+#include "base/io/nft/match_writer.hpp"
 #include "base/io/nft/notes.hpp"
 #include "base/io/nft/table_names.hpp"
 #include "base/sha1.hpp"
 #include "network/core/addresses.hpp"
 #include "network/core/policy.hpp"
-#include "network/io/rule_writer.hpp"
 
 namespace muster::network {
 namespace {
@@ -87,10 +87,10 @@ std::vector<LocalNetwork> local_networks(const NodeFile& node, Family family) {
   return out;
 }
 
-class NetworkTable : private OverlayRuleWriter {
+class NetworkTable : private nft::MatchWriter {
  public:
   NetworkTable(netlink::Writer& out, netlink::Socket& socket, const NodeFile& node, Family family)
-      : OverlayRuleWriter{out, socket, nft::kContainerTable, family},
+      : MatchWriter{out, socket, nft::kContainerTable, family},
         node_{node},
         networks_{ranges_of(node, family)} {}
 

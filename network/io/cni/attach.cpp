@@ -214,7 +214,7 @@ class AttachOperation {
       if (network_.subnet6) {
         rules_.forget_udp_flows_of(container_address6(*network_.subnet6, *address));
       }
-      any = links::remove(routes_, link.index).has_value() || any;
+      any = rtnl::remove_link(routes_, link.index).has_value() || any;
     }
     return any;
   }
@@ -390,7 +390,7 @@ class AttachOperation {
   void roll_back() {
     (void)rules_.close_ports(file_);
     state_.directory.remove(file_);
-    if (link_ != 0) (void)links::remove(routes_, link_);
+    if (link_ != 0) (void)rtnl::remove_link(routes_, link_);
   }
 
   const AttachmentId& call_;

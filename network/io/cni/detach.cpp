@@ -44,7 +44,7 @@ Result<void, Error> remove_link(netlink::Socket& routes, const rtnl::Link& link,
     (void)::setsid();
   }
   prepare();
-  const auto removed = links::remove(routes, link.index);
+  const auto removed = rtnl::remove_link(routes, link.index);
   if (child == 0) ::_exit(0);
   if (removed) return {};
   return failure(Code::io, "cannot remove " + link.name, removed.error(), routes.detail());

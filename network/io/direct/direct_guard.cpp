@@ -8,10 +8,10 @@
 #include <linux/netfilter.h>
 
 #include "base/io/nft/fields.hpp"
+#include "base/io/nft/match_writer.hpp"
 #include "base/io/nft/owned_table.hpp"
 #include "base/io/nft/table_names.hpp"
 #include "base/io/nft/tables.hpp"
-#include "network/io/rule_writer.hpp"
 #include "network/io/rules_schema.hpp"
 
 namespace muster::network {
@@ -27,10 +27,10 @@ std::string direct_comment(const NodeFile& node) {
   return "direct routes, schema 1; " + table_comment(node);
 }
 
-class DirectTable : private OverlayRuleWriter {
+class DirectTable : private nft::MatchWriter {
  public:
   DirectTable(netlink::Writer& out, netlink::Socket& socket, const NodeFile& node, Family family)
-      : OverlayRuleWriter{out, socket, nft::kDirectTable, family}, node_{node} {}
+      : MatchWriter{out, socket, nft::kDirectTable, family}, node_{node} {}
 
   void write() {
     table(direct_comment(node_));

@@ -7,8 +7,9 @@
 #include <net/if.h>
 #include <set>
 
+#include "base/io/vxlan/device.hpp"
+#include "base/io/vxlan/next_hops.hpp"
 #include "network/core/addresses.hpp"
-#include "network/io/links.hpp"
 #include "network/io/overlay/tunnel_messages.hpp"
 
 namespace muster::network {
@@ -22,12 +23,6 @@ std::vector<T> difference(const std::vector<T>& one, const std::vector<T>& other
   std::vector<T> out;
   std::ranges::set_difference(one, other, std::back_inserter(out));
   return out;
-}
-
-template <class T, class Key>
-const T* find_same(const std::vector<T>& list, const T& one, Key key) {
-  const auto found = std::ranges::lower_bound(list, one.*key, {}, key);
-  return found == list.end() || (*found).*key != one.*key ? nullptr : &*found;
 }
 
 /// Returns true if one of `routes` can atomically replace `route`, or be replaced by it.
@@ -61,26 +56,12 @@ class Batch {
   }
   /// Removes the neighbor and FDB entries that add_missing() does not replace.
   void remove_stale_next_hops(const TunnelPlan& current, const TunnelPlan& wanted) {
-    for (const FdbEntry& one : difference(current.fdb_entries, wanted.fdb_entries)) {
-      if (find_same(wanted.fdb_entries, one, &FdbEntry::mac) != nullptr) continue;
-      tunnel::write_fdb_entry(out_, socket_, index_, one, false);
-      count_message();
-    }
-    for (const Neighbor& one : difference(current.neighbors, wanted.neighbors)) {
-      if (find_same(wanted.neighbors, one, &Neighbor::address) != nullptr) continue;
-      rtnl::write_neighbor(out_, socket_, RTM_DELNEIGH, index_, one.address, one.mac);
-      count_message();
-    }
+    count_ += vxlan::write_stale_next_hops(out_, socket_, index_, vxlan::NextHopsView{current},
+                                           vxlan::NextHopsView{wanted});
   }
   void add_missing(const TunnelPlan& current, const TunnelPlan& wanted) {
-    for (const Neighbor& one : difference(wanted.neighbors, current.neighbors)) {
-      rtnl::write_neighbor(out_, socket_, RTM_NEWNEIGH, index_, one.address, one.mac);
-      count_message();
-    }
-    for (const FdbEntry& one : difference(wanted.fdb_entries, current.fdb_entries)) {
-      tunnel::write_fdb_entry(out_, socket_, index_, one, true);
-      count_message();
-    }
+    count_ += vxlan::write_missing_next_hops(out_, socket_, index_, vxlan::NextHopsView{current},
+                                             vxlan::NextHopsView{wanted});
     for (const TunnelRoute& route : difference(wanted.routes, current.routes)) {
       const bool replaces = has_replacement(current.routes, route);
       tunnel::write_route(out_, socket_, index_, route, replaces ? Change::replace : Change::add);
@@ -164,32 +145,25 @@ Result<Tunnel> Tunnel::open() {
 
 /// Creates or updates the device, and reads its entries into the cache.
 Result<std::size_t> Tunnel::reconcile_device(const TunnelPlan& plan) {
-  std::size_t changed = 0;
   detail_ = kTunnelDevice;
-  auto device = tunnel::find_device(socket_, plan);
+  // The rules clear all marks, so packets are plain VXLAN. Group-based policy remains because
+  // earlier versions send marks, and recreate a device that lacks it.
+  const auto device = vxlan::reconcile_device(socket_, {.name = kTunnelDevice,
+                                                        .vni = kTunnelVni,
+                                                        .self = plan.self,
+                                                        .port = plan.port,
+                                                        .mtu = plan.mtu,
+                                                        .mac = plan.mac,
+                                                        .dont_fragment = true,
+                                                        .group_policy = true});
   if (!device) return device.error();
-  if (*device && !(*device)->is_compatible) {
-    if (const auto done = links::remove(socket_, (*device)->index); !done) {
-      return done.error();
-    }
-    device = std::optional<tunnel::Device>{};
-  }
-  if (!*device || !(*device)->is_configured) {
-    const auto done =
-        *device ? tunnel::set_device(socket_, plan) : tunnel::make_device(socket_, plan);
-    if (!done) return done.error();
-    ++changed;
-    device = tunnel::find_device(socket_, plan);
-    if (!device) return device.error();
-    if (!*device) return netlink::errno_code(ENODEV);
-  }
-  index_ = (*device)->index;
+  index_ = device->index;
   applied_ = plan;
   if (const auto done = tunnel::read_entries(socket_, index_, *applied_); !done) {
     applied_.reset();
     return done.error();
   }
-  return changed;
+  return std::size_t{device->has_changed ? 1U : 0U};
 }
 
 Result<std::size_t> Tunnel::change_entries(const TunnelPlan& plan) {
@@ -236,7 +210,7 @@ Result<std::size_t> Tunnel::remove() {
                        .fdb_entries = {},
                        .routes = {},
                        .members = {}};
-  const auto device = tunnel::find_device(socket_, any);
+  const auto device = rtnl::find_link(socket_, kTunnelDevice);
   if (!device) return device.error();
   // Routes that drop packets have no device, so they must be removed explicitly.
   TunnelPlan left = any;
@@ -248,7 +222,7 @@ Result<std::size_t> Tunnel::remove() {
   batch.remove_stale_routes(left, any);
   if (const auto done = batch.run(detail_); !done) return done.error();
   if (!*device) return batch.size();
-  if (const auto done = links::remove(socket_, (*device)->index); !done) {
+  if (const auto done = rtnl::remove_link(socket_, (*device)->index); !done) {
     return done.error();
   }
   return batch.size() + 1;

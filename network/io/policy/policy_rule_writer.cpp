@@ -22,7 +22,7 @@ constexpr std::uint32_t kHopLimitOffset = 7;
 }  // namespace
 
 RuleWriter::RuleWriter(netlink::Writer& out, netlink::Socket& socket, Family family)
-    : OverlayRuleWriter{out, socket, nft::kPolicyTable, family}, ip_family_{family} {}
+    : MatchWriter{out, socket, nft::kPolicyTable, family}, ip_family_{family} {}
 
 void RuleWriter::accept_if(std::string_view chain, const std::function<void()>& match) {
   rule(chain, [&] {

@@ -7,8 +7,8 @@
 #include <string_view>
 #include <vector>
 
+#include "base/io/nft/match_writer.hpp"
 #include "network/core/policy.hpp"
-#include "network/io/rule_writer.hpp"
 
 namespace muster::network::policy_schema {
 
@@ -20,7 +20,7 @@ inline bool has_range_in(const AllowEntry& entry, Family family) {
 }
 
 /// The matches and statements of the `muster_policy` tables.
-class RuleWriter : protected OverlayRuleWriter {
+class RuleWriter : protected nft::MatchWriter {
  public:
   /// Adds a set of addresses, unless this writer has already added it.
   void add_set(std::string_view name);

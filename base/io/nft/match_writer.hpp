@@ -10,20 +10,20 @@
 #include "base/io/nft/table_writer.hpp"
 #include "base/prefix.hpp"
 
-namespace muster::network {
+namespace muster::nft {
 
-/// The expressions that the overlay's two tables share. Each is encoded exactly as `nft` encodes
+/// Matches on interfaces, address ranges and routes. Each is encoded exactly as `nft` encodes
 /// it, so that the output of `nft list ruleset` can be loaded again.
-class OverlayRuleWriter : protected nft::TableWriter {
+class MatchWriter : protected TableWriter {
  protected:
   using TableWriter::TableWriter;
 
-  /// Interface names of containers and of the tunnel begin with this prefix.
+  /// Interface names of the overlay's containers and of its tunnel begin with this prefix.
   static constexpr std::string_view kInterfacePrefix = "mu";
 
   /// iifname "mu*"
   void match_name_prefix(std::uint32_t key, std::string_view prefix) {
-    meta_load(key, nft::kReg);
+    meta_load(key, kReg);
     compare(NFT_CMP_EQ, {reinterpret_cast<const std::uint8_t*>(prefix.data()), prefix.size()});
   }
 
@@ -31,30 +31,30 @@ class OverlayRuleWriter : protected nft::TableWriter {
   void match_name(std::uint32_t key, std::string_view name, std::uint32_t operation = NFT_CMP_EQ) {
     std::array<std::uint8_t, IF_NAMESIZE> padded{};
     std::copy_n(name.begin(), std::min(name.size(), padded.size() - 1), padded.begin());
-    meta_load(key, nft::kReg);
+    meta_load(key, kReg);
     compare(operation, padded);
   }
 
   /// ip saddr 9.0.0.0/8
   void match_source(const Prefix& range) {
-    load_source(nft::kReg);
+    load_source(kReg);
     match_loaded_address(range);
   }
 
   /// ip daddr 9.0.0.0/8
   void match_destination(const Prefix& range) {
-    load_destination(nft::kReg);
+    load_destination(kReg);
     match_loaded_address(range);
   }
 
   void match_fib(std::uint32_t result, std::uint32_t flags, std::uint32_t expected,
                  std::uint32_t operation = NFT_CMP_EQ) {
     expression("fib", [&] {
-      out_.u32_be(NFTA_FIB_DREG, nft::kReg);
+      out_.u32_be(NFTA_FIB_DREG, kReg);
       out_.u32_be(NFTA_FIB_RESULT, result);
       out_.u32_be(NFTA_FIB_FLAGS, flags);
     });
-    compare(operation, nft::octets_of(expected));
+    compare(operation, octets_of(expected));
   }
 
   /// fib saddr . iif oif 0: the route to the source does not use the input interface. On older
@@ -73,4 +73,4 @@ class OverlayRuleWriter : protected nft::TableWriter {
   }
 };
 
-}  // namespace muster::network
+}  // namespace muster::nft
