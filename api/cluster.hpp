@@ -27,6 +27,15 @@ BOOST_DESCRIBE_STRUCT(Backend, (),
                        state, last_resort, host_endpoint, share, open_connections))
 
 /// Extends the format of dcos-net, which has `vip`, `protocol`, and `backend` with `ip` and `port`.
+/// How this node handles outside clients' new connections to a VIP with the option `direct_return`.
+struct DirectReturn {
+  std::string mode;                    // "direct" or "masquerade"
+  Omittable<std::string> reason = {};  // for masquerading; see lb::MasqueradeReason
+  Omittable<std::string> message = {};
+  Omittable<std::string> node = {};  // the task's node that cannot relay
+};
+BOOST_DESCRIBE_STRUCT(DirectReturn, (), (mode, reason, message, node))
+
 struct Vip {
   std::string vip;
   std::string protocol;
@@ -39,10 +48,11 @@ struct Vip {
   Omittable<bool> planned = {};  // load balancing is disabled, and this is a dry run
   Omittable<std::uint64_t> canary_percent = {};
   Omittable<std::string> policy_note = {};  // why `policy` is not the requested one
+  Omittable<DirectReturn> direct_return = {};
 };
 BOOST_DESCRIBE_STRUCT(Vip, (),
                       (vip, protocol, address, connections, quarantined, backend, policy,
-                       affinity_seconds, planned, canary_percent, policy_note))
+                       affinity_seconds, planned, canary_percent, policy_note, direct_return))
 
 /// `/v1/vips`
 using Vips = std::vector<Vip>;

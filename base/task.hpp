@@ -56,7 +56,9 @@ std::string_view to_string(Health) noexcept;
 struct VipPolicy {
   enum class Spread : std::uint8_t { unset, random, round_robin, source_hash, least_connections };
   /// Whom to prefer: backends on the client's node, or in its zone; others if there are none.
-  enum class Locality : std::uint8_t { none, zone, node };
+  /// `direct_return` is `node`, and also relays outside clients to the tasks' nodes. Releases
+  /// before 0.9.0 read it as `none`.
+  enum class Locality : std::uint8_t { none, zone, node, direct_return };
 
   static constexpr std::uint32_t kMaxAffinitySeconds = 24 * 3600;
   static constexpr std::uint32_t kMaxSlowStartSeconds = 3600;

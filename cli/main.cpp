@@ -43,6 +43,7 @@
 #include "lb/io/balancer.hpp"
 #include "lb/io/driver_choice.hpp"
 #include "lb/io/nft/driver.hpp"
+#include "lb/io/relay/relay.hpp"
 #include "network/io/bgp/vip_lease.hpp"
 #include "network/io/overlay/removal.hpp"
 
@@ -76,6 +77,9 @@ cli::SetupResult cleanup(const std::string& config_file, const std::vector<std::
                  removed.error().message().c_str());
     return 1;
   }
+  const auto relay = lb::relay::remove_from_kernel();
+  if (!relay) return cli::complain("cannot remove direct return: " + relay.error().message());
+  removed->insert(removed->end(), relay->begin(), relay->end());
   const auto dns_table = dns::remove_bypass_tables();
   if (!dns_table) {
     return cli::complain("cannot remove the nftables table muster_dns: " +

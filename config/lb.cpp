@@ -56,6 +56,17 @@ void read_outside_clients(Section& lb, Config::Lb& out) {
                });
 }
 
+void read_direct_return(Section& lb, Config::Lb& out) {
+  lb.boolean("direct_return", out.direct_return,
+             {"Relay outside clients of the VIPs with the [policy](../guides/vips.md#policies) "
+              "`direct_return` to the tasks' nodes, over UDP port 61423. Set it on all nodes"});
+  if (!out.direct_return) return;
+  if (std::ranges::none_of(out.outside, [](const Prefix& one) { return one.address.is_v4(); })) {
+    lb.fail("direct_return", "false, unless lb.outside lists the clients' IPv4 networks");
+  }
+  if (out.driver == "ipvs") lb.fail("direct_return", "false, unless lb.driver is nft, bpf or auto");
+}
+
 void read_algorithm(Section& section, Config::Lb& out) {
   using enum lb::Policy;
   std::string name{to_string(out.policy)};
@@ -118,6 +129,7 @@ void read_lb(Section lb, Config::Lb& out) {
            "because their task has ended or was lost",
        .live = true});
   read_outside_clients(lb, out);
+  read_direct_return(lb, out);
   read_namespaces(lb, out);
   lb.finish();
 }

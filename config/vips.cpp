@@ -108,7 +108,7 @@ ExternalVip read_vip(Section& vip) {
                  const auto policy = mesos::parse_vip_policy(text, bad);
                  if (label) label->policy = policy;
                  if (bad.empty()) return true;
-                 return bad.front() + ": " + std::string{mesos::kPolicyWords};
+                 return bad.front() + ": " + mesos::explain_policy_error(bad.front());
                });
   vip.finish();  // Report a misspelled key as unknown before reporting the intended key as missing.
   if (!label || (out.backends.empty() && out.hosts.empty())) {

@@ -14,7 +14,7 @@ add_dependencies(muster_version muster_revision)
 muster_library(daemon
   DIRECTORIES . apps diagnosis dns edge gossip health http lb lifecycle marathon mesos network policy queries self_test state
   DEPENDS muster_version muster::api muster::config muster::host
-    muster::cluster::core muster::dns::io muster::edge::io muster::gossip::io muster::lb::calls muster::lb::io
+    muster::cluster::core muster::dns::io muster::edge::io muster::gossip::io muster::lb::calls muster::lb::io muster::lb::relay
     muster::marathon::io muster::mesos::io muster::network::overlay muster::metrics muster::metrics::page
     Boost::json prometheus-cpp::core spdlog::spdlog)
 

@@ -1112,7 +1112,7 @@ components:
           type: string
           enum: [address, no_state, kernel, self_test, left_behind, rules_changed, dns, cluster_conflict, cut_off, gossip, state_old, agent_silent, marathon,
             tasks_held, hosts_held, nodes_down, agents_unseen, agents_untold, vips_declared, vips_single, vips_empty, edge, route_shadowed,
-            networks, bgp, docker, policy, ports, limits, descriptors, upstreams, resolver, config, not_saved, certificates, namespaces]
+            networks, bgp, direct_return, docker, policy, ports, limits, descriptors, upstreams, resolver, config, not_saved, certificates, namespaces]
         level:
           description: "`bad` if service is impaired, `warn` if the node works but needs attention."
           type: string
@@ -1496,6 +1496,26 @@ components:
                 description: Host name of the node's Mesos agent; empty if it has none.
                 type: string
 
+    DirectReturn:
+      description: How this node handles new connections of outside clients. Present only if the VIP has the option `direct_return`.
+      type: object
+      required: [mode]
+      properties:
+        mode:
+          description: Mode in effect.
+          type: string
+          enum: [direct, masquerade]
+        reason:
+          description: Cause of masquerading.
+          type: string
+          enum: [disabled, cannot_relay, task_node_cannot_relay, ipv6, static_vip, outside_vip_range, canary, too_many_addresses, too_many_nodes]
+        message:
+          description: The cause and its fix.
+          type: string
+        node:
+          description: Address of the task's node that cannot relay.
+          type: string
+
     Vip:
       description: A VIP in the format of dcos-net, with additional keys.
       type: object
@@ -1531,6 +1551,7 @@ components:
         canary_percent:
           description: Share of the canary; 0 if there is only a standby. Present only if a task has a canary label.
           type: integer
+        direct_return: {$ref: "#/components/schemas/DirectReturn"}
         affinity_seconds:
           description: Session affinity timeout; 0 if affinity is off.
           type: integer

@@ -70,11 +70,13 @@ constexpr std::array kDescriptions{
                 "nf_conntrack_netlink", "NF_CT_NETLINK"},
     Description{F::veth, Probe::link, "veth", "veth interfaces", "veth", "VETH"},
     Description{F::vxlan, Probe::link, "vxlan", "VXLAN", "vxlan", "VXLAN"},
+    Description{F::nft_dup_ipv4, Probe::expression, "dup", "nftables IPv4 packet duplication",
+                "nft_dup_ipv4", "NFT_DUP_IPV4", NFPROTO_IPV4},
 };
 
 /// An error's value has one bit for each feature, above the range of errno values.
 constexpr unsigned kFirstBit = 12;
-static_assert(kFirstBit + kDescriptions.size() < 31);
+static_assert(kFirstBit + kDescriptions.size() <= 31);
 constexpr unsigned bit_of(KernelFeature feature) {
   return 1U << (kFirstBit + static_cast<unsigned>(feature));
 }

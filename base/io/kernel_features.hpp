@@ -29,6 +29,7 @@ enum class KernelFeature : std::uint8_t {
   conntrack_netlink,
   veth,
   vxlan,
+  nft_dup_ipv4,
 };
 using KernelFeatures = std::set<KernelFeature>;
 

@@ -36,7 +36,7 @@ void fields(auto& codec, MaybeConst<VipLabel> auto& label) {
   codec.required(3, label.port);
   codec.closed_enum(4, label.protocol, Protocol::udp);
   codec.open_enum(5, label.policy.spread, VipPolicy::Spread::least_connections);
-  codec.open_enum(6, label.policy.locality, VipPolicy::Locality::node);
+  codec.open_enum(6, label.policy.locality, VipPolicy::Locality::direct_return);
   codec.number(7, label.policy.affinity_seconds, Emit::unless_zero, VipPolicy::kMaxAffinitySeconds);
   codec.inverted_flag(8, label.policy.eject);
   codec.number(9, label.policy.slow_start_seconds, Emit::unless_zero,

@@ -24,6 +24,9 @@ inline constexpr std::string_view kIngressCapability = "ingress";
 inline constexpr std::string_view kEnforcingCapability = "enforcing";
 inline constexpr std::string_view kAuditingCapability = "auditing";
 inline constexpr std::string_view kPolicySettingsPrefix = "settings-";
+/// The node can relay for direct return. Unlike a record, this needs no signing key, and it ends
+/// with a rollback. No name of a Docker bridge contains the plus sign.
+inline constexpr std::string_view kRelayCapability = "+dsr";
 
 inline bool has_capability(const Member& member, std::string_view capability) {
   return member.tag_contains(kCapabilitiesTag, capability);

@@ -65,6 +65,8 @@ class GossipModule final : public Module, private cluster::CoordinatorIo {
   void set_tag(std::string_view key, std::string_view value);
   /// Like set_tag(), but other nodes see all the changes together.
   void set_tags(const Tags& tags);
+  /// Adds kRelayCapability to this node's capabilities, or removes it.
+  void set_can_relay(bool can_relay);
   /// Replicates the pending records of the cluster state and of all owners.
   void flush();
   void write(cluster::OwnShards shards);
@@ -162,6 +164,7 @@ class GossipModule final : public Module, private cluster::CoordinatorIo {
 
   Tags election_tags_;
   Tags tags_;
+  bool can_relay_ = false;
   std::vector<std::string> key_ids_;  // the first key encrypts
   Status status_;
   DownNodes down_nodes_;

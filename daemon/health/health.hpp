@@ -56,6 +56,7 @@ inline constexpr std::array kKinds{
     Kind{"route_shadowed", Duration{10'000}},   // an app loses an ingress route to another app
     Kind{"networks", Duration{10'000}},         // the overlay is down or degraded
     Kind{"bgp", Duration{15'000}},              // a session is down, or VIPs are withdrawn
+    Kind{"direct_return", Duration{5'000}},     // the node cannot relay outside clients
     Kind{"docker", Duration{10'000}},           // Docker containers lack names, VIPs or the overlay
     Kind{"policy", Duration{10'000}},           // containers with a group may be open
     Kind{"ports", Duration{0}},                 // the source ports toward an endpoint run out

@@ -31,6 +31,13 @@ std::string host_and_port(const lb::Balancer::VipStatus& vip) {
                    vip.vip.endpoint.port);
 }
 
+api::DirectReturn describe_return_mode(const lb::ReturnMode& mode) {
+  if (!mode.reason) return {.mode = "direct"};
+  api::DirectReturn described{"masquerade", std::string{to_string(*mode.reason)}, explain(mode)};
+  if (mode.node) described.node = mode.node->to_string();
+  return described;
+}
+
 api::TaskPort describe_port(const TaskPort& port) {
   return {.name = port.name,
           .protocol = port.protocol,
@@ -93,6 +100,7 @@ api::Vip describe_vip(const lb::Balancer::VipStatus& vip) {
                   .affinity_seconds = vip.affinity_seconds};
   if (vip.canary_percent) listed.canary_percent = *vip.canary_percent;
   if (!vip.policy_note.empty()) listed.policy_note = std::string{vip.policy_note};
+  if (vip.direct_return) listed.direct_return = describe_return_mode(*vip.direct_return);
   return listed;
 }
 

@@ -21,7 +21,8 @@ bool is_same(const lb::Balancer::VipStatus& a, const lb::Balancer::VipStatus& b)
   };
   return a.name == b.name && a.quarantined == b.quarantined && a.policy == b.policy &&
          a.affinity_seconds == b.affinity_seconds && a.canary_percent == b.canary_percent &&
-         a.policy_note == b.policy_note && std::ranges::equal(a.backends, b.backends, same);
+         a.policy_note == b.policy_note && a.direct_return == b.direct_return &&
+         std::ranges::equal(a.backends, b.backends, same);
 }
 
 /// Omits the false flags, the redundant keys, the state "in" and the figures that change with

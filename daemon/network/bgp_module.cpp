@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/io/task_group.hpp"
+#include "daemon/lb/direct_return_module.hpp"
 #include "daemon/lb/lb_module.hpp"
 #include "daemon/state/cluster_state.hpp"
 #include "network/io/bgp/vip_lease.hpp"
@@ -25,8 +26,9 @@ bool has_outside_clients(const Config& config, Family family) {
 
 }  // namespace
 
-BgpModule::BgpModule(Runtime& runtime, const ClusterState& state, const LbModule& lb)
-    : runtime_{runtime}, state_{state}, lb_{lb} {}
+BgpModule::BgpModule(Runtime& runtime, const ClusterState& state, const LbModule& lb,
+                     const DirectReturnModule& direct_return)
+    : runtime_{runtime}, state_{state}, lb_{lb}, direct_return_{direct_return} {}
 
 void BgpModule::start(TaskGroup& tasks) {
   // Without load balancing, a lease may belong to another daemon on this host.
@@ -78,6 +80,7 @@ void BgpModule::update_lease(Family family) {
     (void)network::revoke_vip_lease(family);
   } else {
     obstacle = balancer_obstacle();
+    if (obstacle.empty() && family == Family::v4) obstacle = direct_return_.obstacle();
   }
   if (obstacle.empty()) {
     const Result<void> renewed = network::renew_vip_lease(family);

@@ -12,13 +12,15 @@
 namespace muster::daemon {
 
 class ClusterState;
+class DirectReturnModule;
 class LbModule;
 
 /// Holds the leases that make BIRD announce the VIP ranges, and monitors the sessions with
 /// `bgp.peers`.
 class BgpModule final : public Module {
  public:
-  BgpModule(Runtime& runtime, const ClusterState& state, const LbModule& lb);
+  BgpModule(Runtime& runtime, const ClusterState& state, const LbModule& lb,
+            const DirectReturnModule& direct_return);
 
   void start(TaskGroup& tasks) override;
   void check_health(HealthReport& report) override { check_bgp(health_, report); }
@@ -34,6 +36,7 @@ class BgpModule final : public Module {
   Runtime& runtime_;
   const ClusterState& state_;
   const LbModule& lb_;
+  const DirectReturnModule& direct_return_;
   BgpHealth health_;
 
   metrics::GaugeFamily& vips_offered_ = metrics::gauge_family(

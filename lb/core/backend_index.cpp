@@ -158,6 +158,7 @@ BackendIndex::PlacementEntry* BackendIndex::find_or_add(const PlacementQuery& qu
                     task.agent_zone,   query.policy,  query.canary_percent};
     entry = placements_.try_emplace(std::move(added)).first;
     entry->second.is_local = is_local(entry->first);
+    if (query.policy.locality == VipPolicy::Locality::direct_return) has_seen_direct_return_ = true;
   }
   return &*entry;
 }

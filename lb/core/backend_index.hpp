@@ -74,6 +74,8 @@ class BackendIndex {
   bool is_usable(const Offer& offer) const;
   /// A reference to a list stays valid until the listener returns from LabelEvent::removed.
   const OffersByLabel& by_label() const noexcept { return offers_; }
+  /// Returns false until a task has had the option `direct_return`.
+  bool has_seen_direct_return() const noexcept { return has_seen_direct_return_; }
 
  private:
   /// Finds a Placement without a copy of the task's fields.
@@ -113,6 +115,7 @@ class BackendIndex {
   std::function<void(Problem)> report_;
   std::set<IpAddress> node_;
   bool is_single_host_ = true;
+  bool has_seen_direct_return_ = false;
   OffersByLabel offers_;
   OffersByLabel::value_type* last_declared_ = nullptr;  // consecutive tasks often share a label
   std::map<Placement, PlacementState, PlacementOrder> placements_;

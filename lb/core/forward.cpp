@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <iterator>
 
+#include "lb/core/direct_return.hpp"
+
 namespace muster::lb::forward {
 namespace {
 
@@ -156,6 +158,12 @@ void accept_containers(const OverlayTraffic& overlay, Acceptance& acceptance) {
   }
   // None of it has to have been translated.
   if (!overlay.ranges.empty()) acceptance.translated = false;
+}
+
+void accept_return_tunnel(Acceptance& acceptance) {
+  acceptance.all.push_back({.to = Prefix{IpAddress{IpAddress::V4{}}, 0},
+                            .service = std::pair{Protocol::udp, *Port::from(kReturnPort)},
+                            .way = Way::tunnel});
 }
 
 std::string note_of(std::string_view tag, const Accepted& accepted) {

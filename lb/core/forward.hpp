@@ -38,7 +38,7 @@ enum class Way : std::uint8_t {
   containers_to_node,  // from muster-cni's interfaces and the tunnel
   docker_to_node,      // from the bridges of `muster network docker`
   direct_to_node,      // over direct routes, to the node's own addresses in the network
-  tunnel,              // the overlay's UDP port, which has its own source filter
+  tunnel,              // a tunnel's UDP port, which has its own source filter
 };
 constexpr bool is_input(Way way) noexcept {
   return way >= Way::containers_to_node;
@@ -87,6 +87,8 @@ struct OverlayTraffic {
 };
 /// Adds containers' connections in both directions, including those to the node itself.
 void accept_containers(const OverlayTraffic& overlay, Acceptance& acceptance);
+/// Adds the UDP port of direct return.
+void accept_return_tunnel(Acceptance& acceptance);
 
 /// What a rule of ours says of itself, and is known by: `muster: VIPs 11.0.0.0/8`. `tag` is the
 /// name of our table.

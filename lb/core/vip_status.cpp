@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "lb/core/canary.hpp"
+#include "lb/core/direct_return.hpp"
 #include "lb/core/vip_table.hpp"
 
 namespace muster::lb {
@@ -13,6 +14,10 @@ VipStatus planned_status(const VipTable& table, const Vip& vip) {
   if (!service) return status;
   status.policy = service->policy;
   status.affinity_seconds = service->affinity_seconds;
+  if (table.direct_return_vips().contains(vip)) {
+    status.direct_return =
+        ReturnMode{find_unsupported(table, vip, {}).value_or(MasqueradeReason::disabled)};
+  }
   const auto starting = table.slow_start().starting(vip);
   const auto standby = table.standby(vip);
   const auto host_endpoints = table.host_endpoints(vip);

@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "lb/core/return_mode.hpp"
 #include "lb/core/service.hpp"
 #include "lb/core/weights.hpp"
 
@@ -43,6 +44,7 @@ struct VipStatus {
   std::optional<std::uint8_t> canary_percent = {};
   bool is_split = false;              // both a canary and the main app receive connections
   std::string_view policy_note = {};  // why `policy` is not the requested one; a literal
+  std::optional<ReturnMode> direct_return = {};  // set if the VIP has that option
 };
 
 /// Returns the VIP's status for a kernel that matches the table. It has no connection counts.

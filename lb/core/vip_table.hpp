@@ -147,6 +147,13 @@ class VipTable final : private BackendHealth::Declarations {
   std::size_t size() const noexcept { return addresses_.size(); }
   std::size_t dual_stack_count() const noexcept { return addresses_.dual_stack_count(); }
 
+  /// Returns the offers of the VIP's owner, which must exist. A static VIP has none from tasks.
+  std::span<const BackendIndex::Offer> offers_to(const Vip& vip) const;
+  /// Returns the backends of the VIP's tasks on this node.
+  std::set<Endpoint> local_backends(const Vip& vip) const;
+  /// Returns the declared VIPs whose policy has the option `direct_return`.
+  const std::set<Vip>& direct_return_vips() const noexcept { return direct_return_; }
+
   std::vector<Problem> take_problems();
 
  private:
@@ -177,12 +184,10 @@ class VipTable final : private BackendHealth::Declarations {
   Distance distance_of(const Offer& offer) const;
   static VipPolicy policy_of(Offered offers);
   static bool has_canary(Offered offers);
-  /// What a node's configuration declares (`[[vip]]`) is no task's: those that name it are left
-  /// out.
-  Offered offers_to(const Vip& vip) const;
   Policy spread_of(const VipPolicy& policy) const;
   Policy policy_for(const Vip& vip, const VipPolicy& policy) const;
   void update_slow_start(const std::set<Vip>& touched, TimePoint now);
+  void track_direct_return(const std::set<Vip>& touched);
   /// Says which have more backends than there is room for.
   void report_oversized_vips(const std::set<Vip>& touched);
   /// Returns the active class, and the better classes, whose members all refuse connections.
@@ -209,6 +214,7 @@ class VipTable final : private BackendHealth::Declarations {
   VipAddresses addresses_{index_.by_label(), [this](Problem found) { problem(std::move(found)); }};
   BackendHealth health_{*this};
   SlowStart slow_start_;
+  std::set<Vip> direct_return_;
   bool complete_ = false;  // the first whole state has been taken in
   std::vector<Problem> problems_;
 };

@@ -97,6 +97,8 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   bool has_programmed_state_ = false;
 
   bool is_unconfirmed_ = false;  // from restore() until confirm()
+  std::function<void()> settled_listener_;
+  std::map<Vip, ReturnMode> return_modes_;
   bool counters_wanted_ = false;
   asio::steady_timer wake_;
   std::shared_ptr<HealthMonitor> health_monitor_;

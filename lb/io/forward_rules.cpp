@@ -30,6 +30,7 @@ void ForwardRules::reconcile(bool force) {
   acceptance.translated = context_.capabilities.driver != "ipvs";
   if (shared.options.forward_accept) {
     forward::accept_containers(shared.options.overlay, acceptance);
+    if (shared.options.direct_return) forward::accept_return_tunnel(acceptance);
   }
   if (!shared.options.outside.empty()) {
     acceptance.outside = {shared.options.outside, {}, shared.options.overlay.ranges};

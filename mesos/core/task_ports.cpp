@@ -254,11 +254,13 @@ class PortJoiner {
   VipPolicy policy_of(const std::string& value, Part part) const {
     std::vector<std::string> bad;
     const VipPolicy policy = parse_vip_policy(value, bad);
-    for (const std::string& word : bad) {
-      complain("vip_policy", part,
-               "invalid VIP policy " + in_quotes(word) + ": " + std::string{kPolicyWords});
-    }
+    for (const std::string& word : bad) reject_policy_word(word, part);
     return policy;
+  }
+
+  void reject_policy_word(std::string_view word, Part part) const {
+    complain("vip_policy", part,
+             "invalid VIP policy " + in_quotes(word) + ": " + explain_policy_error(word));
   }
 
   struct How {
@@ -284,6 +286,10 @@ class PortJoiner {
       }
       draft.port.vips.push_back(*vip);
       draft.port.vips.back().policy = how.policy;
+      if (how.canary_percent && how.policy.locality == VipPolicy::Locality::direct_return) {
+        reject_policy_word(kDirectReturnWord, part);
+        draft.port.vips.back().policy.locality = VipPolicy::Locality::none;
+      }
       if (how.canary_percent && canaries_ != nullptr) {
         canaries_->emplace(canary_key(*vip), std::to_string(*how.canary_percent));
       }

@@ -143,7 +143,21 @@ bool take_policy_word(std::string_view word, VipPolicy& policy) {
   return true;
 }
 
+/// With direct return, a hash chooses the node. No other option can influence that choice.
+bool allows_direct_return(const VipPolicy& policy) {
+  return policy.spread != VipPolicy::Spread::source_hash &&
+         policy.spread != VipPolicy::Spread::least_connections && policy.affinity_seconds == 0 &&
+         policy.slow_start_seconds == 0 && policy.locality != VipPolicy::Locality::zone;
+}
+
 }  // namespace
+
+std::string explain_policy_error(std::string_view word) {
+  if (word != kDirectReturnWord) return std::string{kPolicyWords};
+  return "direct return divides connections by the number of tasks on each node, so it cannot be "
+         "combined with a canary, affinity, source_hash, slow_start, least_connections or "
+         "locality=zone; remove one of them";
+}
 
 VipPolicy parse_vip_policy(std::string_view value, std::vector<std::string>& bad) {
   VipPolicy policy;
@@ -151,6 +165,7 @@ VipPolicy parse_vip_policy(std::string_view value, std::vector<std::string>& bad
     bad.emplace_back(value.substr(0, kMaxVipValue));
     return policy;
   }
+  bool has_direct_return = false;
   for (std::size_t at = 0; at < value.size();) {
     if (is_separator(value[at])) {
       ++at;
@@ -159,8 +174,17 @@ VipPolicy parse_vip_policy(std::string_view value, std::vector<std::string>& bad
     std::size_t end = at;
     while (end < value.size() && !is_separator(value[end])) ++end;
     const std::string_view word = value.substr(at, end - at);
-    if (!take_policy_word(word, policy)) bad.emplace_back(word);
+    if (word == kDirectReturnWord) {
+      has_direct_return = true;
+    } else if (!take_policy_word(word, policy)) {
+      bad.emplace_back(word);
+    }
     at = end;
+  }
+  if (has_direct_return && allows_direct_return(policy)) {
+    policy.locality = VipPolicy::Locality::direct_return;
+  } else if (has_direct_return) {
+    bad.emplace_back(kDirectReturnWord);
   }
   return policy;
 }

@@ -61,7 +61,12 @@ VipPolicy parse_vip_policy(std::string_view value, std::vector<std::string>& bad
 /// What is said of a word in `bad`.
 inline constexpr std::string_view kPolicyWords =
     "expected random, round_robin, source_hash, least_connections, affinity=<1s to 24h>, "
-    "locality=none|zone|node, slow_start=<1s to 1h>, eject=on|off";
+    "locality=none|zone|node, slow_start=<1s to 1h>, eject=on|off, direct_return";
+
+inline constexpr std::string_view kDirectReturnWord = "direct_return";
+
+/// Returns why parse_vip_policy() has rejected `word`.
+std::string explain_policy_error(std::string_view word);
 
 /// True for a key that declares the policy of a VIP: `VIP_0_POLICY` that of `VIP_0`.
 bool is_policy_key(std::string_view key) noexcept;

@@ -33,6 +33,7 @@ export const kRunbookSections = new Map(Object.entries({
   route_shadowed: 'route-conflict',
   networks: 'a-container-is-not-reached',
   bgp: 'bgp-failures',
+  direct_return: 'bgp-failures',
   docker: 'docker-containers',
   policy: 'network-policy',
   ports: 'a-node-runs-out-of-ports-or-connections',

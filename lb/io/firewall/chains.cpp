@@ -193,7 +193,7 @@ class RuleWriter : private nft::TableWriter {
   void match_tunnel(bool as_iptables) {
     const std::uint16_t port = accepted_.service->second.number();
     match_protocol(Protocol::udp);
-    match_range(accepted_.to);
+    if (accepted_.to.length > 0) match_range(accepted_.to);
     if (as_iptables) return match("udp", 0, xt_udp{{0, UINT16_MAX}, {port, port}, 0});
     const std::array<std::uint8_t, 2> bytes{static_cast<std::uint8_t>(port >> 8),
                                             static_cast<std::uint8_t>(port & 0xFF)};

@@ -18,19 +18,33 @@ std::vector<std::uint8_t> concat_note(const std::vector<std::vector<std::uint8_t
   return Notes{}.number(0, kConcat).note(1, inner.bytes()).bytes();
 }
 
-}  // namespace
-
-std::vector<std::uint8_t> slots_notes(Family family, Protocol protocol) {
+std::vector<std::uint8_t> numgen_note() {
   constexpr std::uint32_t kNumgen = 23;
-  const auto address = family == Family::v4 ? payload_note(12, 12) : payload_note(13, 9);
-  const auto port = payload_note(protocol == Protocol::tcp ? 8 : 6, 2);
   Notes inc_mod_2;
   inc_mod_2.number(0, 0).number(1, 2).number(2, 0);
-  const auto numgen = Notes{}.number(0, kNumgen).note(1, inc_mod_2.bytes()).bytes();
+  return Notes{}.number(0, kNumgen).note(1, inc_mod_2.bytes()).bytes();
+}
+
+}  // namespace
+
+std::vector<std::uint8_t> bucket_notes() {
+  constexpr std::uint32_t kHostOrder = 1;
+  constexpr std::uint32_t kNetworkOrder = 2;
+  return Notes{}
+      .number(0, kHostOrder)
+      .number(1, kNetworkOrder)
+      .note(3, numgen_note())
+      .note(4, payload_note(12, 12))
+      .bytes();
+}
+
+std::vector<std::uint8_t> slots_notes(Family family, Protocol protocol) {
+  const auto address = family == Family::v4 ? payload_note(12, 12) : payload_note(13, 9);
+  const auto port = payload_note(protocol == Protocol::tcp ? 8 : 6, 2);
   return Notes{}
       .number(0, 0)
       .number(1, 0)
-      .note(3, concat_note({address, port, numgen}))
+      .note(3, concat_note({address, port, numgen_note()}))
       .note(4, concat_note({address, port}))
       .bytes();
 }

@@ -13,4 +13,7 @@ using muster::nft::Notes;
 /// typeof ip daddr . tcp dport . numgen inc mod 2 : ip daddr . tcp dport
 std::vector<std::uint8_t> slots_notes(Family family, Protocol protocol);
 
+/// typeof numgen inc mod 2 : ip daddr
+std::vector<std::uint8_t> bucket_notes();
+
 }  // namespace muster::lb::nft

@@ -144,6 +144,7 @@ const std::vector<Key>& keys() {
       {"lb.ipvs_drain", FIELD(lb.ipvs_drain), "1m"},
       {"lb.bpf_cgroup", FIELD(lb.bpf_cgroup), "/sys/fs/cgroup/a"},
       {"lb.outside", FIELD(lb.outside), "[\"192.0.2.0/24\"]"},
+      {"lb.direct_return", FIELD(lb.direct_return), "true", {"lb.outside=192.0.2.0/24"}},
       {"lb.reset_dead_connections", FIELD(lb.reset_dead_connections), "false"},
       {"lb.forward_accept", FIELD(lb.forward_accept), "true"},
       {"lb.namespace_folders", FIELD(lb.namespace_folders), "[]"},

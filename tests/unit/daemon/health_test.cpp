@@ -12,6 +12,7 @@
 #include "daemon/edge/edge_health.hpp"
 #include "daemon/gossip/gossip_health.hpp"
 #include "daemon/health/node_rules.hpp"
+#include "daemon/lb/direct_return_module.hpp"
 #include "daemon/lb/lb_status.hpp"
 #include "daemon/lifecycle/address_module.hpp"
 #include "daemon/lifecycle/config_module.hpp"
@@ -57,6 +58,7 @@ struct Inputs {
   std::vector<std::string> docker_problems = {};
   std::vector<std::string> policy_problems = {};
   BgpHealth bgp = {};
+  std::string relay_error = {};
   AddressHealth address = {};
   ConfigHealth config = {};
   double descriptors_used = 0;
@@ -81,6 +83,7 @@ HealthReport make_report(const Inputs& in) {
   check_docker(in.docker_problems, report);
   check_policy(in.policy_problems, false, report);
   check_bgp(in.bgp, report);
+  check_direct_return(in.relay_error, report);
   check_address(in.address, report);
   check_config(in.config, report);
   check_state_source(in.cluster, &in.master, in.gossip ? &*in.gossip : nullptr, report);
@@ -352,6 +355,10 @@ TEST_CASE("each problem kind is reported with its cause") {
        "bgp",
        Level::bad,
        {"IPv6", "forwarding"}},
+      {[](Inputs& p) { p.relay_error = "firewall chain ip filter INPUT drops UDP port 61423"; },
+       "direct_return",
+       Level::bad,
+       {"61423"}},
       {[](Inputs& p) { p.docker_problems = {"Docker network dcos is missing"}; },
        "docker",
        Level::warn,

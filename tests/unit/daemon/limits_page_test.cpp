@@ -39,6 +39,7 @@
 #include "gossip/core/types.hpp"
 #include "lb/core/calls.hpp"
 #include "lb/core/departed_tasks.hpp"
+#include "lb/core/direct_return.hpp"
 #include "lb/core/forward.hpp"
 #include "lb/core/netns_choice.hpp"
 #include "lb/core/outliers.hpp"
@@ -89,6 +90,10 @@ constexpr Line kLines[] = {
     {"Tasks", cluster::kMaxTasks, 0, "more tasks than allowed are refused one by one"},
     {"VIPs", cluster::kMaxVips, lb::VipTable::kMaxVips,
      "a VIP that there was no room for is served once there is"},
+    {"VIP addresses with direct return", lb::kMaxReturnAddresses, 0,
+     "direct return: the limit of addresses"},
+    {"Nodes with tasks, per VIP address with direct return", lb::kMaxReturnNodes, 0,
+     "direct return: the limit of nodes"},
     {"VIPs per task", cluster::kMaxVipsPerPort, 0,
      "a task has so many VIPs and no more, since all share the room for them"},
     {"Data of one task", cluster::kMaxTaskBytes, 0,

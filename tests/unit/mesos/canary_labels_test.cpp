@@ -38,6 +38,13 @@ TEST_CASE("an invalid canary label is reported, and makes the task a standby") {
         "0 vip_policy");
 }
 
+TEST_CASE("a canary with the option direct_return is reported, and keeps its share") {
+  CHECK(canary_of({{"VIP_0", "/web:80"}, {"VIP_0_POLICY", "direct_return"}}) == "main");
+  CHECK(canary_of({{"VIP_0", "/web:80"},
+                   {"VIP_0_POLICY", "direct_return"},
+                   {"VIP_0_CANARY_PERCENT", "10"}}) == "10 vip_policy");
+}
+
 TEST_CASE("a misspelled canary key is reported, and makes the task a standby") {
   for (const char* key :
        {"VIP_0_CANARY", "VIP_0_CANARY_PERCENTAGE", "VIP_0_CANARY-PERCENT", "VIP_0_CANARY_PERCENT ",

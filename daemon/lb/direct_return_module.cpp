@@ -1,0 +1,236 @@
+#include "daemon/lb/direct_return_module.hpp"
+
+#include <algorithm>
+#include <spdlog/spdlog.h>
+#include <unistd.h>
+#include <utility>
+
+#include <boost/asio/posix/stream_descriptor.hpp>
+#include <boost/asio/use_awaitable.hpp>
+
+#include "base/io/nft/table_names.hpp"
+#include "base/io/task_group.hpp"
+#include "base/io/token.hpp"
+#include "base/io/worker.hpp"
+#include "base/text.hpp"
+#include "daemon/gossip/capabilities.hpp"
+#include "daemon/gossip/gossip_module.hpp"
+#include "daemon/lb/lb_module.hpp"
+#include "daemon/state/cluster_state.hpp"
+#include "lb/core/vip_table.hpp"
+
+namespace muster::daemon {
+namespace {
+
+/// How long a new daemon waits for the current state and the members before it ranks without them.
+constexpr Duration kRelayStartWait{15'000};
+/// Sysctls, routes and neighbor entries change without an event that this module receives.
+constexpr Duration kRelayHostInterval{5'000};
+constexpr Duration kRelayRetryInterval{1'000};
+/// The pause after a run, in which further changes are batched.
+constexpr Duration kRelayBatchTime{10};
+
+}  // namespace
+
+DirectReturnModule::DirectReturnModule(Runtime& runtime, const ClusterState& state,
+                                       GossipModule& gossip, LbModule& lb)
+    : runtime_{runtime},
+      state_{state},
+      gossip_{gossip},
+      lb_{lb},
+      planner_{*Prefix::parse(runtime.config.lb.vip_range_v4)} {}
+
+void DirectReturnModule::take_over_kernel() {
+  // Without load balancing, the kernel state may belong to another daemon on this host.
+  if (!lb_.is_running()) return;
+  const bool is_enabled = runtime_.config.lb.direct_return;
+  if (is_enabled && lb_.balancer()->status().driver == "ipvs") {
+    error_ =
+        "it needs the driver nft or bpf, which this kernel does not support; upgrade the kernel";
+  }
+  if (!is_enabled || !error_.empty()) {
+    const auto removed = lb::relay::remove_from_kernel();
+    if (!removed) {
+      spdlog::warn("lb: cannot remove the kernel state of direct return: {}",
+                   removed.error().message());
+    } else if (!removed->empty()) {
+      spdlog::info("lb: direct return is off; removed {}", join(*removed));
+    }
+    return;
+  }
+  auto relay = lb::relay::Relay::open();
+  if (!relay) {
+    error_ = "cannot open a netlink socket: " + relay.error().message();
+    return;
+  }
+  relay_.emplace(std::move(*relay));
+  if (const auto inherited = relay_->adopt()) {
+    planner_.adopt(inherited->services, inherited->nodes, Clock::now());
+    is_inherited_ = true;
+    gossip_.set_can_relay(true);
+  }
+}
+
+void DirectReturnModule::start(TaskGroup& tasks) {
+  if (!relay_) return;
+  auto watch = nft::TableWatch::open({nft::kReturnTable}, {relay_->table_port()});
+  if (!watch) return set_error("cannot watch nftables: " + watch.error().message());
+  thread_.emplace("relay");
+  lb_.running_balancer()->on_settled([this] { wake(); });
+  tasks.spawn(run());
+  tasks.spawn(watch_tables(std::move(*watch)));
+  tasks.spawn(runtime_.checks.repeat(
+      {"direct_return", kRelayHostInterval, {HostEvent::link, HostEvent::address}},
+      [this](CheckRun&) {
+        recheck_.host = true;
+        member_list_.reset();  // the addresses of Mesos agents may have changed
+        wake();
+      }));
+}
+
+void DirectReturnModule::poll() {
+  if (!thread_) return;
+  if (std::exchange(has_firewall_changed_, false)) recheck_.firewall = true;
+  if (!applied_ || recheck_.firewall || member_list_ != gossip_.advertised_members()) wake();
+}
+
+void DirectReturnModule::wake() {
+  if (!std::exchange(is_due_, true)) pause_.cancel();
+}
+
+/// A ranking from a saved state or without the members would differ from that of the other nodes.
+bool DirectReturnModule::may_program() const {
+  if (applied_) return true;
+  const lb::Balancer::Status status = lb_.balancer()->status();
+  const bool has_joined = !gossip_.enabled() || !gossip_.status().publisher.empty();
+  return status.has_programmed_state && ((status.is_confirmed && has_joined) ||
+                                         Clock::now() >= runtime_.started + kRelayStartWait);
+}
+
+void DirectReturnModule::read_members() {
+  const gossip::MemberList members = gossip_.advertised_members();
+  if (std::exchange(member_list_, members) == members) return;
+  const bool had_peer = senders_.size() > 1;
+  const auto& agents = state_.view().agents();
+  can_relay_.clear();
+  senders_.clear();
+  for (const Member& member : *members) {
+    std::vector<IpAddress> addresses;
+    // Mesos and gossip may use different networks.
+    const auto agent = agents.find(AgentId{std::string{member.tag(kAgentKey).value_or("")}});
+    if (agent != agents.end()) addresses = agent->second->addresses;
+    for (const Endpoint& endpoint : member.endpoints) addresses.push_back(endpoint.address);
+    for (const IpAddress& address : addresses) {
+      if (!address.is_v4()) continue;
+      senders_.insert(address);
+      // A live member has replaced any other at its address.
+      if (member.status == MemberStatus::alive || !can_relay_.contains(address)) {
+        can_relay_[address] = has_capability(member, kRelayCapability);
+      }
+    }
+  }
+  if (!had_peer) recheck_.firewall = true;  // that check needs the address of a peer
+}
+
+std::optional<lb::relay::RelaySpec> DirectReturnModule::make_spec() {
+  const Config& config = runtime_.config;
+  lb::Balancer& balancer = *lb_.running_balancer();
+  read_members();
+  // Other nodes send to the address of the tasks' Mesos agent. An absent agent usually returns.
+  const auto known = balancer.table().known_by(Family::v4);
+  if (known && senders_.contains(*known)) self_ = known;
+  if (!self_) self_ = known ? known : config.node.own();
+  if (!self_ || !self_->is_v4()) return std::nullopt;
+
+  lb::relay::RelaySpec spec{.self = *self_, .members = senders_};
+  for (const Prefix& range : config.lb.outside) {
+    if (range.address.is_v4()) spec.clients.push_back(range);
+  }
+  for (const ContainerNetwork& network : config.networks.all)
+    spec.containers.push_back(network.subnet);
+  spec.plan = planner_.plan(balancer.table(), balancer.applied(),
+                            {*self_, error_.empty(), can_relay_}, Clock::now());
+  return spec;
+}
+
+void DirectReturnModule::set_error(std::string error) {
+  gossip_.set_can_relay(error.empty());
+  if (error == error_) return;
+  error_ = std::move(error);
+  is_due_ = true;  // the modes depend on it
+  if (error_.empty()) {
+    spdlog::info("lb: this node can relay for direct return again");
+  } else {
+    spdlog::warn("lb: this node cannot relay for direct return: {}", error_);
+  }
+}
+
+asio::awaitable<void> DirectReturnModule::reconcile() {
+  const std::optional<lb::relay::RelaySpec> spec = make_spec();
+  if (!spec) {
+    due_at_ = TimePoint::max();
+    set_error("it has no IPv4 address; set node.address");
+    co_return;
+  }
+  auto modes = planner_.modes();
+  const lb::relay::Recheck recheck = std::exchange(recheck_, {});
+  if (spec != applied_ || recheck.host || recheck.tables || recheck.firewall ||
+      Clock::now() >= due_at_) {
+    auto running = on_worker<std::string>(
+        *thread_, [&] { return relay_->reconcile(*spec, recheck, Clock::now()); });
+    std::string error = co_await std::move(running);
+    applied_ = spec;
+    due_at_ = error.empty() ? relay_->next_due() : Clock::now() + kRelayRetryInterval;
+    set_error(std::move(error));
+  }
+  lb_.running_balancer()->set_return_modes(std::move(modes));
+}
+
+asio::awaitable<void> DirectReturnModule::run() {
+  asio::steady_timer batch{runtime_.context};
+  for (;;) {
+    is_due_ = false;
+    const bool is_ready = may_program();
+    if (is_ready) {
+      auto reconciling = reconcile();
+      co_await std::move(reconciling);
+    }
+    batch.expires_after(kRelayBatchTime);
+    co_await batch.async_wait(asio::use_awaitable);
+    if (is_due_) continue;
+    pause_.expires_at(is_ready ? due_at_ : TimePoint::max());  // poll() repeats the start
+    co_await pause_.async_wait(kToken);
+  }
+}
+
+asio::awaitable<void> DirectReturnModule::watch_tables(nft::TableWatch watch) {
+  // Asio closes the descriptor that it is given.
+  asio::posix::stream_descriptor descriptor{runtime_.context, ::dup(watch.fd())};
+  for (;;) {
+    co_await descriptor.async_wait(asio::posix::stream_descriptor::wait_read, asio::use_awaitable);
+    const nft::TableWatch::Changes changes = watch.drain();
+    if (changes.firewall || changes.lost) has_firewall_changed_ = true;
+    if (!changes.foreign && !changes.lost) continue;
+    recheck_.tables = true;
+    wake();
+  }
+}
+
+std::string DirectReturnModule::obstacle() const {
+  if (!runtime_.config.lb.direct_return) return {};
+  if (!error_.empty()) return "it cannot relay for direct return: " + error_;
+  return applied_ || is_inherited_ ? "" : "the rules of direct return are not installed yet";
+}
+
+void DirectReturnModule::check_health(HealthReport& report) {
+  check_direct_return(error_, report);
+  if (thread_ && !applied_ && error_.empty())
+    report.pending.emplace_back("the rules of direct return are not installed yet");
+}
+
+void check_direct_return(const std::string& error, HealthReport& report) {
+  if (error.empty()) return;
+  report.fail("direct_return", "This node cannot relay for direct return: " + error, Gate::closed);
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,46 @@
+#include "lb/core/return_mode.hpp"
+
+#include <array>
+#include <cstddef>
+
+#include "lb/core/direct_return.hpp"
+
+namespace muster::lb {
+
+std::string_view to_string(MasqueradeReason reason) noexcept {
+  constexpr std::array<std::string_view, 9> kNames{
+      "disabled",          "cannot_relay", "task_node_cannot_relay", "ipv6",          "static_vip",
+      "outside_vip_range", "canary",       "too_many_addresses",     "too_many_nodes"};
+  return kNames[static_cast<std::size_t>(reason)];
+}
+
+std::string explain(const ReturnMode& mode) {
+  if (!mode.reason) return {};
+  switch (*mode.reason) {
+    case MasqueradeReason::disabled:
+      return "lb.direct_return is off on this node; set it on all nodes";
+    case MasqueradeReason::cannot_relay:
+      return "this node cannot relay connections; run `muster status` for the cause";
+    case MasqueradeReason::task_node_cannot_relay:
+      return (mode.node ? "node " + mode.node->to_string() : "a node without an IPv4 address") +
+             " runs a task but cannot relay connections; upgrade it to 0.9.0 or later, set "
+             "lb.direct_return there, and check its `muster status`";
+    case MasqueradeReason::ipv6:
+      return "direct return supports only IPv4";
+    case MasqueradeReason::static_vip:
+      return "the backends of a static VIP are not tasks on nodes";
+    case MasqueradeReason::outside_vip_range:
+      return "the address is not in lb.vip_range_v4; use a named VIP";
+    case MasqueradeReason::canary:
+      return "the VIP has a canary or a standby, whose share direct return cannot apply";
+    case MasqueradeReason::too_many_addresses:
+      return "more than " + std::to_string(kMaxReturnAddresses) +
+             " VIP addresses have the option; remove it from some";
+    case MasqueradeReason::too_many_nodes:
+      return "the tasks of this address run on more than " + std::to_string(kMaxReturnNodes) +
+             " nodes; place them on fewer";
+  }
+  return {};
+}
+
+}  // namespace muster::lb

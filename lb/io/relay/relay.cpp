@@ -1,0 +1,172 @@
+#include "lb/io/relay/relay.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <netinet/in.h>  // must precede the kernel's headers
+
+#include <linux/netfilter.h>
+
+#include "base/io/firewall/ruleset.hpp"
+#include "base/io/nft/owned_table.hpp"
+#include "base/io/nft/table_names.hpp"
+#include "base/io/rtnetlink.hpp"
+#include "base/io/sysctl.hpp"
+
+namespace muster::lb::relay {
+namespace {
+
+constexpr std::uint32_t kIpAndTcpHeaderBytes = 40;
+constexpr std::uint32_t kMaxDeviceMtu = 9000;
+
+std::set<IpAddress> other_nodes(const RelaySpec& spec) {
+  std::set<IpAddress> nodes;
+  for (const auto& entry : spec.plan.rankings) {
+    for (const RankedNode& node : entry.second) nodes.insert(node.address);
+  }
+  nodes.erase(spec.self);
+  return nodes;
+}
+
+/// Returns the names of the interfaces whose routers lead to the clients.
+std::set<std::string> links_to_clients(netlink::Socket& socket,
+                                       const std::vector<Prefix>& clients) {
+  std::set<std::string> names;
+  for (const Prefix& range : clients) {
+    // The route to 0.0.0.0 is local.
+    const auto route = rtnl::route_to(
+        socket, range.length == 0 ? rtnl::remote_address(Family::v4) : range.address);
+    if (!route || !route->gateway) continue;
+    if (const auto link = rtnl::find_link(socket, route->link); link && *link)
+      names.insert((*link)->name);
+  }
+  return names;
+}
+
+/// Returns an empty string unless a rule certainly drops the other nodes' packets.
+std::string find_firewall_obstacle(const RelaySpec& spec, const std::string& uplink) {
+  const auto peer = std::ranges::find_if(
+      spec.members, [&spec](const IpAddress& one) { return one != spec.self; });
+  if (peer == spec.members.end()) return {};
+  auto ruleset = firewall::Ruleset::read();
+  if (!ruleset) return {};
+  const auto chains = ruleset->blocking_chains({.source = *peer,
+                                                .destination = spec.self,
+                                                .in = uplink,
+                                                .protocol = Protocol::udp,
+                                                .port = kReturnPort,
+                                                .has_local_destination = true},
+                                               NF_INET_LOCAL_IN);
+  if (chains.empty()) return {};
+  return "firewall chain " + chains.front().to_string() + " drops UDP port " +
+         std::to_string(kReturnPort) +
+         "; open it for the other nodes, or set lb.forward_accept = true";
+}
+
+std::string tunnel_error(const ErrorCode& error) {
+  std::string text =
+      std::string{"cannot configure the tunnel "} + kReturnDevice + ": " + error.message();
+  if (error.value() == EADDRINUSE) text += "; free UDP port " + std::to_string(kReturnPort);
+  if (error.value() == ENETUNREACH) text += "; remove other routes and rules for 169.254.112.0/20";
+  return text;
+}
+
+}  // namespace
+
+Result<Relay> Relay::open() {
+  auto routes = netlink::Socket::open(NETLINK_ROUTE);
+  if (!routes) return routes.error();
+  auto tables = netlink::Socket::open(NETLINK_NETFILTER);
+  if (!tables) return tables.error();
+  return Relay{std::move(*routes), std::move(*tables)};
+}
+
+std::optional<Relay::Inherited> Relay::adopt() {
+  auto nodes = tunnel_.adopt();
+  auto services = tables_.read_services();
+  if (!nodes || !services) return std::nullopt;
+  return Inherited{*std::move(services), *std::move(nodes)};
+}
+
+/// Sets `host_`, whose first uplink has the tunnel's address, and `mtu_`.
+std::string Relay::inspect_host(const RelaySpec& spec) {
+  netlink::Socket& socket = tunnel_.socket();
+  const auto addresses = rtnl::addresses(socket, Family::v4);
+  if (!addresses) return "cannot read this node's addresses: " + addresses.error().message();
+  const auto own = std::ranges::find(*addresses, spec.self, &rtnl::Address::address);
+  const auto link = rtnl::find_link(socket, own != addresses->end() ? own->link : rtnl::kLoopback);
+  if (own == addresses->end() || !link || !*link)
+    return "no interface has the address " + spec.self.to_string();
+  // An address on `lo` is reached through other interfaces, which rarely have less than this MTU.
+  constexpr std::uint32_t kEthernetMtu = 1500;
+  mtu_ = own->link == rtnl::kLoopback ? kEthernetMtu : std::min((*link)->mtu, kMaxDeviceMtu);
+  RuleSettings host{spec.self};
+  host.uplinks = {(*link)->name};
+  for (const std::string& name : links_to_clients(socket, spec.clients)) {
+    if (name != (*link)->name) host.uplinks.push_back(name);
+  }
+  host.max_segment_size =
+      static_cast<std::uint16_t>(mtu_ - vxlan::tunnel_overhead(Family::v4) - kIpAndTcpHeaderBytes);
+  host.is_tcp_loose = read_sysctl("/proc/sys/net/netfilter/nf_conntrack_tcp_loose") != 0U;
+  host_ = std::move(host);
+  return {};
+}
+
+/// A new device opens its port, so the source filter comes first. Otherwise, the next hops come
+/// before the maps that refer to them.
+std::string Relay::apply(const RelaySpec& spec, Recheck recheck, TimePoint now) {
+  const std::set<IpAddress> nodes = other_nodes(spec);
+  const NextHopMap& next_hops = tunnel_.assign(nodes);
+  ReturnTables::Wanted wanted{*host_, spec.members, spec.plan};
+  wanted.members.insert(nodes.begin(), nodes.end());
+  wanted.members.insert(spec.self);
+  wanted.settings.clients = spec.clients;
+  wanted.settings.containers = spec.containers;
+  for (const auto& entry : spec.plan.rankings) wanted.settings.addresses.push_back(entry.first);
+
+  if (tunnel_.is_verified()) (void)tunnel_.add_next_hops();  // a failure makes it unverified
+  if (const auto done = tables_.reconcile(wanted, next_hops, recheck.tables, now); !done) {
+    return "cannot apply the nftables table muster_return: " + done.error().message();
+  }
+  if (recheck.host || !tunnel_.is_verified()) {
+    auto done = tunnel_.verify(spec.self, mtu_);
+    if (done) done = tunnel_.add_next_hops();
+    if (!done) return tunnel_error(done.error());
+  }
+  (void)tunnel_.remove_stale_next_hops();  // a leftover entry does no harm
+  return {};
+}
+
+std::string Relay::reconcile(const RelaySpec& spec, Recheck recheck, TimePoint now) {
+  recheck.host = recheck.host || !host_ || host_->self != spec.self;
+  if (recheck.host) {
+    if (std::string error = inspect_host(spec); !error.empty()) {
+      host_.reset();
+      return error;
+    }
+  }
+  if (std::string error = apply(spec, recheck, now); !error.empty()) return error;
+  if (recheck.firewall || !firewall_obstacle_)
+    firewall_obstacle_ = find_firewall_obstacle(spec, host_->uplinks.front());
+  return *firewall_obstacle_;
+}
+
+/// The device goes first, so that its port is never open without the source filter.
+Result<std::vector<std::string>> remove_from_kernel() {
+  std::vector<std::string> removed;
+  auto routes = netlink::Socket::open(NETLINK_ROUTE);
+  if (!routes) return routes.error();
+  const auto link = rtnl::find_link(*routes, kReturnDevice);
+  if (!link) return link.error();
+  if (*link) {
+    if (const auto done = rtnl::remove_link(*routes, (*link)->index); !done) return done.error();
+    removed.push_back(std::string{"tunnel "} + kReturnDevice);
+  }
+  auto tables = netlink::Socket::open(NETLINK_NETFILTER);
+  if (!tables) return removed;  // the kernel has no netfilter
+  const auto count = muster::nft::remove_tables(*tables, muster::nft::kReturnTable);
+  if (!count) return count.error();
+  if (*count > 0) removed.push_back(std::string{"nftables table "} + muster::nft::kReturnTable);
+  return removed;
+}
+
+}  // namespace muster::lb::relay

@@ -1,0 +1,75 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/prefix.hpp"
+#include "base/result.hpp"
+#include "base/time.hpp"
+#include "lb/core/direct_return.hpp"
+#include "lb/io/relay/return_table.hpp"
+#include "lb/io/relay/return_tunnel.hpp"
+
+namespace muster::lb::relay {
+
+struct RelaySpec {
+  IpAddress self;                       // the local tunnel endpoint
+  std::vector<Prefix> clients = {};     // the IPv4 ranges of lb.outside
+  std::vector<Prefix> containers = {};  // the IPv4 ranges of the overlay networks
+  std::set<IpAddress> members = {};     // the nodes that may send to the tunnel
+  ReturnPlan plan = {};
+  friend bool operator==(const RelaySpec&, const RelaySpec&) = default;
+};
+
+/// The parts of the kernel's state that another program may have changed.
+struct Recheck {
+  bool host = false;  // the device, the uplinks and the sysctls
+  bool tables = false;
+  bool firewall = false;
+};
+
+/// Reconciles the kernel's part of direct return: the tunnel and the nftables tables. Both keep
+/// working while no daemon runs.
+///
+/// Blocks on the kernel, so only open() and adopt() belong on the control thread. Not thread-safe.
+class Relay {
+ public:
+  /// Errors are the kernel's.
+  static Result<Relay> open();
+
+  struct Inherited {
+    std::set<Vip> services;
+    std::set<IpAddress> nodes;
+  };
+  /// Returns what a previous run relays, or nothing unless it has left the device and the table.
+  std::optional<Inherited> adopt();
+
+  /// Returns why this node cannot relay, or an empty string.
+  std::string reconcile(const RelaySpec& spec, Recheck recheck, TimePoint now);
+  /// Returns when reconcile() has work to do even without a change.
+  TimePoint next_due() const { return tables_.next_due(); }
+
+  /// Identifies this object's own nftables changes; see netlink::Socket.
+  std::uint32_t table_port() const noexcept { return tables_.port(); }
+
+ private:
+  Relay(netlink::Socket routes, netlink::Socket tables)
+      : tunnel_{std::move(routes)}, tables_{std::move(tables)} {}
+  std::string inspect_host(const RelaySpec& spec);
+  std::string apply(const RelaySpec& spec, Recheck recheck, TimePoint now);
+
+  ReturnTunnel tunnel_;
+  ReturnTables tables_;
+  std::optional<RuleSettings> host_;  // only the settings that describe the host
+  std::uint32_t mtu_ = 0;
+  std::optional<std::string> firewall_obstacle_;  // nothing until the first check
+};
+
+/// Removes the device and the tables. Returns a description of each removed object.
+Result<std::vector<std::string>> remove_from_kernel();
+
+}  // namespace muster::lb::relay

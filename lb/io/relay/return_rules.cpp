@@ -1,0 +1,445 @@
+#include "lb/io/relay/return_rules.hpp"
+
+#include <algorithm>
+#include <array>
+#include <netinet/in.h>  // must precede the kernel's headers
+#include <string_view>
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_common.h>
+
+#include "base/io/nft/table_names.hpp"
+#include "base/io/vxlan/source_filter.hpp"
+#include "lb/core/direct_return.hpp"
+#include "lb/io/nft/notes.hpp"
+
+namespace muster::lb::relay {
+namespace {
+
+namespace nftables = muster::nft;
+using nftables::concat;
+using nftables::kReg;
+using nftables::kReturnTable;
+using nftables::kTypeIpv4;
+using nftables::kTypeService;
+
+/// After conntrack (-200), and before muster_outside resets unknown connections (-150).
+constexpr std::int32_t kRelayPriority = -160;
+/// After the masquerading of hairpin connections (90), and before that of outside clients (110).
+constexpr std::int32_t kKeepSourcePriority = 96;
+/// After NAT (100) has given the response the VIP as its source.
+constexpr std::int32_t kClampPriority = 150;
+
+/// All nodes must use the same seed, so no release may change it.
+constexpr std::uint32_t kBucketSeed = 0x6D75;
+constexpr std::uint32_t kTypeProtocol = 12;  // nft's inet_proto
+constexpr std::uint32_t kMaxDirectServices = 1U << 20;
+constexpr std::uint32_t kMaxOrphans = 65536;  // further clients are not reset
+/// Longer than TCP's longest pause between retransmissions, which is two minutes.
+constexpr std::uint64_t kOrphanMilliseconds = 180'000;
+
+constexpr const char* kAddressSet = "addresses";
+constexpr const char* kWaitingSet = "waiting";
+constexpr const char* kComment = "muster direct return, schema 1";
+
+constexpr std::uint8_t kFin = 0x01;
+constexpr std::uint8_t kSyn = 0x02;
+constexpr std::uint8_t kRst = 0x04;
+constexpr std::uint8_t kAck = 0x10;
+
+/// Returns the name of the verdict map from addresses to the chains that use their bucket maps.
+const char* dispatch_map(Hop hop) {
+  return hop == Hop::first ? "first" : "following";
+}
+
+/// Writes each chain before those that refer to it, which is the reverse of a packet's path.
+class ReturnTable : private vxlan::SourceFilterWriter {
+ public:
+  ReturnTable(netlink::Writer& out, netlink::Socket& socket, const RuleSettings& settings)
+      : SourceFilterWriter{out, socket, kReturnTable, settings.self, kReturnPort},
+        settings_{settings} {}
+
+  void write() {
+    table(kComment);
+    write_source_filter();
+    sets();
+    for (const IpAddress& address : settings_.addresses) address_objects(address);
+    pass_on();
+    keep_or_pass_on();
+    from_tunnel();
+    enter();
+    from_outside();
+    to_address();
+    hook("relay", NF_INET_PRE_ROUTING, "filter", kRelayPriority);
+    goto_if("relay", "from_tunnel", [this] { match_name(NFT_META_IIFNAME, kReturnDevice); });
+    goto_if("relay", "to_address", [this] { match_address(); });
+    keep_source();
+    clamp();
+  }
+
+ private:
+  void sets() {
+    const nftables::SetShape service{
+        .key_type = concat(concat(kTypeIpv4, kTypeProtocol), kTypeService), .key_size = 12};
+    set(kAddressSet, {.key_type = kTypeIpv4, .key_size = 4});
+    set(kServiceSet, service);
+    set(kServedSet, service);
+    for (const char* name : kDirectSets)
+      dynamic_set(name, service, kDirectLeaseMilliseconds, kMaxDirectServices);
+    dynamic_set(kWaitingSet, service_shape(), kOrphanWaitMilliseconds, kMaxOrphans);
+    dynamic_set(kOrphanSet, service_shape(), kOrphanMilliseconds, kMaxOrphans);
+    for (const Hop hop : {Hop::first, Hop::following}) {
+      set(dispatch_map(hop),
+          {.key_type = kTypeIpv4, .key_size = 4, .data_type = nftables::kTypeVerdict});
+    }
+  }
+
+  /// Each address has separate maps, because the kernel dumps one large map in quadratic time.
+  void address_objects(const IpAddress& address) {
+    const nftables::Element element{nftables::Fields{}.address(address), std::nullopt};
+    nftables::write_elements(out_, socket_, {kReturnTable, Family::v4, kAddressSet}, false,
+                             {&element, 1});
+    for (const Hop hop : {Hop::first, Hop::following}) {
+      const std::string name = bucket_map(hop, address);
+      set(name, {.key_type = nftables::kTypeInteger,
+                 .key_size = 4,
+                 .data_type = kTypeIpv4,
+                 .data_size = 4,
+                 .notes = nft::bucket_notes()});
+      chain(name);
+      rule(name, [&] { send_by_bucket(name); });
+      open(NFT_MSG_NEWSETELEM, NLM_F_EXCL);
+      out_.text(NFTA_SET_ELEM_LIST_TABLE, name_);
+      out_.text(NFTA_SET_ELEM_LIST_SET, dispatch_map(hop));
+      out_.nest(NFTA_SET_ELEM_LIST_ELEMENTS, [&] {
+        out_.nest(NFTA_LIST_ELEM, [&] {
+          data(NFTA_SET_ELEM_KEY, address.octets());
+          out_.nest(NFTA_SET_ELEM_DATA, [&] { verdict(NFT_JUMP, name); });
+        });
+      });
+      out_.end();
+    }
+  }
+
+  /// ip ttl > 1 dup to jhash ip saddr . th sport mod 4096 seed 0x6d75 map @MAP drop
+  ///
+  /// The TTL ends a loop between nodes with different views. The rule names no device, so that a
+  /// saved ruleset loads before the device exists.
+  void send_by_bucket(std::string_view map) {
+    constexpr std::uint32_t kTtlOffset = 8;
+    constexpr std::uint8_t kLastHop = 1;
+    payload(NFT_PAYLOAD_NETWORK_HEADER, kTtlOffset, 1, kReg);
+    compare(NFT_CMP_GT, {&kLastHop, 1});
+    load_client_socket();
+    expression("hash", [this] {
+      out_.u32_be(NFTA_HASH_SREG, kReg);
+      out_.u32_be(NFTA_HASH_DREG, kReg);
+      out_.u32_be(NFTA_HASH_LEN, 8);
+      out_.u32_be(NFTA_HASH_MODULUS, kReturnBuckets);
+      out_.u32_be(NFTA_HASH_SEED, kBucketSeed);
+      out_.u32_be(NFTA_HASH_TYPE, NFT_HASH_JENKINS);
+    });
+    lookup(map, kReg);
+    expression("dup", [this] { out_.u32_be(NFTA_DUP_SREG_ADDR, kReg); });
+    end(NF_DROP);
+  }
+
+  /// Sends the packet to the next node. The last node balances a new connection itself, and resets
+  /// an old one that stays unknown.
+  void pass_on() {
+    constexpr const char* kChain = "pass_on";
+    chain(kChain);
+    // Conntrack also calls a packet invalid if it is outside the window of a local connection,
+    // which must not be reset. Without loose tracking, that looks like any unknown connection.
+    if (settings_.is_tcp_loose) {
+      end_if(kChain, NF_DROP, [this] {
+        match_invalid();
+        match_tcp_flags(kFin | kRst, 0);
+      });
+    }
+    rule(kChain, [this] { dispatch(Hop::following); });
+    accept_new(kChain, [] {});
+    if (!settings_.is_tcp_loose) end_if(kChain, NF_DROP, [this] { match_invalid(); });
+    const auto load_tcp_client = [this] {
+      match_protocol(Protocol::tcp);
+      load_client_socket();
+    };
+    end_if(kChain, NF_DROP, [&] {
+      load_tcp_client();
+      must_be_in(kWaitingSet);
+    });
+    rule(kChain, [&] {
+      load_tcp_client();
+      must_be_in(kOrphanSet);
+      reject(NFT_REJECT_TCP_RST, 0);
+    });
+    // A full `waiting` set ends the rule, so that no client is reset without its wait.
+    rule(kChain, [&] {
+      load_tcp_client();
+      dynset(kWaitingSet, NFT_DYNSET_OP_ADD);
+      load_client_socket();
+      dynset(kOrphanSet, NFT_DYNSET_OP_ADD);
+    });
+    end_if(kChain, NF_DROP, [] {});
+  }
+
+  void keep_or_pass_on() {
+    chain("keep_or_pass_on");
+    accept_new("keep_or_pass_on", [this] { match_service(kServedSet); });
+    goto_if("keep_or_pass_on", "pass_on", [] {});
+  }
+
+  /// Network policy trusts the addresses of nodes and containers, which no relayed packet has.
+  void from_tunnel() {
+    constexpr const char* kChain = "from_tunnel";
+    chain(kChain);
+    end_if(kChain, NF_DROP, [this] {
+      load_destination(kReg);
+      must_not_be_in(kAddressSet);
+    });
+    end_for_inside_sources(kChain, NF_DROP);
+    accept_known(kChain);
+    goto_if(kChain, "keep_or_pass_on", [this] { match_service(kServiceSet); });
+    goto_if_icmp_error(kChain, "pass_on");
+    end_if(kChain, NF_DROP, [] {});
+  }
+
+  void enter() {
+    chain("enter");
+    rule("enter", [this] { dispatch(Hop::first); });
+    goto_if("enter", "keep_or_pass_on", [] {});
+  }
+
+  /// The mode decides only about new connections, so a change of mode breaks no open one.
+  void from_outside() {
+    chain("from_client");
+    for (const char* name : kDirectSets)
+      goto_if("from_client", "enter", [&] { match_service(name); });
+    accept_new("from_client", [] {});
+    goto_if("from_client", "enter", [] {});
+
+    chain("from_outside");
+    for (const Prefix& range : settings_.clients) {
+      goto_if("from_outside", "from_client", [&] {
+        match_source(range);
+        match_service(kServiceSet);
+      });
+    }
+    goto_if_icmp_error("from_outside", "enter");
+  }
+
+  /// Local containers stay out of the tunnel, even if `lb.outside` covers their addresses.
+  void to_address() {
+    constexpr const char* kChain = "to_address";
+    chain(kChain);
+    accept_known(kChain);
+    end_for_inside_sources(kChain, NF_ACCEPT);
+    for (const std::string& uplink : settings_.uplinks) {
+      goto_if(kChain, "from_outside", [&] { match_name(NFT_META_IIFNAME, uplink); });
+    }
+    for (const char* kind : {"bridge", "veth"})
+      end_if(kChain, NF_ACCEPT, [&] { match_name(NFT_META_IIFKIND, kind); });
+    end_if(kChain, NF_ACCEPT, [this] { match_name(NFT_META_IIFNAME, "lo"); });
+    goto_if(kChain, "from_outside", [] {});
+  }
+
+  /// Translates the source to itself, which keeps later chains from masquerading. That works only
+  /// for a container whose responses pass through this node.
+  void keep_source() {
+    chain("to_container");
+    for (const Prefix& range : settings_.clients) {
+      rule("to_container", [&] {
+        match_source(range);
+        load_source(kReg);
+        expression("nat", [this] {
+          out_.u32_be(NFTA_NAT_TYPE, NFT_NAT_SNAT);
+          out_.u32_be(NFTA_NAT_FAMILY, family_);
+          out_.u32_be(NFTA_NAT_REG_ADDR_MIN, kReg);
+        });
+      });
+    }
+    chain("to_task");
+    end_for_inside_sources("to_task", NF_ACCEPT);
+    for (const std::string& uplink : settings_.uplinks) {
+      end_if("to_task", NF_ACCEPT, [&] { match_name(NFT_META_OIFNAME, uplink); });
+    }
+    for (const char* kind : {"bridge", "veth"}) {
+      goto_if("to_task", "to_container", [&] { match_name(NFT_META_OIFKIND, kind); });
+    }
+    hook("keep_source", NF_INET_POST_ROUTING, "nat", kKeepSourcePriority);
+    for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
+      goto_if("keep_source", "to_task", [&] {
+        match_protocol(protocol);
+        original(NFT_CT_DST_IP, kReg);
+        meta_load(NFT_META_L4PROTO, kReg + 1);
+        original(NFT_CT_PROTO_DST, kReg + 2);
+        must_be_in(kServiceSet);
+      });
+    }
+  }
+
+  /// Makes clients send segments that fit into the tunnel. The kernel never raises the value.
+  void clamp() {
+    constexpr std::uint8_t kMaxSegment = 2;  // TCPOPT_MAXSEG, and the offset of its value
+    const std::array size{static_cast<std::uint8_t>(settings_.max_segment_size >> 8U),
+                          static_cast<std::uint8_t>(settings_.max_segment_size)};
+    chain("clamp");
+    end_if("clamp", NF_ACCEPT, [this] {
+      load_destination(kReg);
+      must_be_in(vxlan::kMemberSet);
+    });
+    for (const Prefix& range : settings_.clients) {
+      rule("clamp", [&] {
+        match_destination(range);
+        expression("immediate", [&] {
+          out_.u32_be(NFTA_IMMEDIATE_DREG, kReg);
+          data(NFTA_IMMEDIATE_DATA, size);
+        });
+        expression("exthdr", [&] {
+          out_.u32_be(NFTA_EXTHDR_SREG, kReg);
+          out_.u8(NFTA_EXTHDR_TYPE, kMaxSegment);
+          out_.u32_be(NFTA_EXTHDR_OFFSET, kMaxSegment);
+          out_.u32_be(NFTA_EXTHDR_LEN, 2);
+          out_.u32_be(NFTA_EXTHDR_OP, NFT_EXTHDR_OP_TCPOPT);
+        });
+      });
+    }
+    hook("responses", NF_INET_POST_ROUTING, "filter", kClampPriority);
+    goto_if("responses", "clamp", [this] {
+      match_tcp_flags(kSyn | kAck, kSyn | kAck);
+      load_source(kReg);
+      must_be_in(kAddressSet);
+    });
+  }
+
+  template <class Match>
+  void end_if(std::string_view chain, int code, const Match& match) {
+    rule(chain, [&] {
+      match();
+      end(code);
+    });
+  }
+
+  template <class Match>
+  void goto_if(std::string_view chain, std::string_view target, const Match& match) {
+    rule(chain, [&] {
+      match();
+      jump(NFT_GOTO, target);
+    });
+  }
+
+  /// Leaves SYNs and UDP datagrams to the load balancer's table.
+  template <class Match>
+  void accept_new(std::string_view chain, const Match& match) {
+    end_if(chain, NF_ACCEPT, [&] {
+      match_tcp_flags(kSyn | kAck, kSyn);
+      match();
+    });
+    end_if(chain, NF_ACCEPT, [&] {
+      match_protocol(Protocol::udp);
+      match();
+    });
+  }
+
+  /// Accepts the packets of this node's connections, and the ICMP errors about them.
+  void accept_known(std::string_view chain) {
+    end_if(chain, NF_ACCEPT, [this] { match_conntrack(NFT_CT_STATUS, IPS_DST_NAT); });
+  }
+
+  void end_for_inside_sources(std::string_view chain, int code) {
+    end_if(chain, code, [this] {
+      load_source(kReg);
+      must_be_in(vxlan::kMemberSet);
+    });
+    for (const Prefix& range : settings_.containers)
+      end_if(chain, code, [&] { match_source(range); });
+  }
+
+  void goto_if_icmp_error(std::string_view chain, std::string_view target) {
+    constexpr std::uint8_t kIcmp = IPPROTO_ICMP;
+    constexpr std::array<std::uint8_t, 2> kUnreachableAndTimeExceeded{3, 11};
+    for (const std::uint8_t& type : kUnreachableAndTimeExceeded) {
+      goto_if(chain, target, [&] {
+        meta_load(NFT_META_L4PROTO, kReg);
+        compare(NFT_CMP_EQ, {&kIcmp, 1});
+        payload(NFT_PAYLOAD_TRANSPORT_HEADER, 0, 1, kReg);
+        compare(NFT_CMP_EQ, {&type, 1});
+      });
+    }
+  }
+
+  void dispatch(Hop hop) {
+    load_destination(kReg);
+    lookup(dispatch_map(hop), NFT_REG_VERDICT);
+  }
+
+  /// ip saddr . th sport
+  void load_client_socket() {
+    load_source(kReg);
+    payload(NFT_PAYLOAD_TRANSPORT_HEADER, 0, 2, kReg + 1);
+  }
+
+  void match_address() {
+    load_destination(kReg);
+    must_be_in(kAddressSet);
+  }
+
+  /// ip daddr . meta l4proto . th dport @SET
+  void match_service(std::string_view set) {
+    load_destination(kReg);
+    meta_load(NFT_META_L4PROTO, kReg + 1);
+    payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, kReg + 2);
+    must_be_in(set);
+  }
+
+  void match_tcp_flags(std::uint8_t bits, std::uint8_t value) {
+    constexpr std::uint32_t kFlagsOffset = 13;
+    match_protocol(Protocol::tcp);
+    payload(NFT_PAYLOAD_TRANSPORT_HEADER, kFlagsOffset, 1, kReg);
+    mask({&bits, 1});
+    compare(NFT_CMP_EQ, {&value, 1});
+  }
+
+  void match_invalid() { match_conntrack(NFT_CT_STATE, NF_CT_STATE_INVALID_BIT); }
+
+  const RuleSettings& settings_;
+};
+
+class Ipv6Table : private nftables::MatchWriter {
+ public:
+  Ipv6Table(netlink::Writer& out, netlink::Socket& socket)
+      : MatchWriter{out, socket, kReturnTable, Family::v6} {}
+
+  void write() {
+    table(kComment);
+    hook("relay", NF_INET_PRE_ROUTING, "filter", kRelayPriority);
+    rule("relay", [this] {
+      match_name(NFT_META_IIFNAME, kReturnDevice);
+      end(NF_DROP);
+    });
+  }
+};
+
+}  // namespace
+
+std::string bucket_map(Hop hop, const IpAddress& address) {
+  std::string name = std::string{dispatch_map(hop)} + '_' + address.to_string();
+  std::ranges::replace(name, '.', '_');
+  return name;
+}
+
+nftables::Fields service_key(const Vip& vip) {
+  const std::array<std::uint8_t, 4> protocol{nftables::number_of(vip.protocol)};
+  return nftables::Fields{}.address(vip.endpoint.address).raw(protocol).port(vip.endpoint.port);
+}
+
+void write_return_table(netlink::Writer& out, netlink::Socket& socket,
+                        const RuleSettings& settings) {
+  ReturnTable{out, socket, settings}.write();
+}
+
+void write_ipv6_table(netlink::Writer& out, netlink::Socket& socket) {
+  Ipv6Table{out, socket}.write();
+}
+
+}  // namespace muster::lb::relay

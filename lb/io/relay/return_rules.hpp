@@ -1,0 +1,54 @@
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "base/io/netlink.hpp"
+#include "base/io/nft/fields.hpp"
+#include "base/prefix.hpp"
+
+/// The chains and sets of the nftables table `muster_return`; lb/README.md describes them.
+namespace muster::lb::relay {
+
+// These sets have the keys of service_key(), and hold the sets of a ReturnPlan.
+inline constexpr const char* kServiceSet = "services";
+inline constexpr const char* kServedSet = "served";
+/// Both hold ReturnPlan::direct, and are renewed in turn. Before Linux 6.17, a packet can miss an
+/// element while a transaction replaces it.
+inline constexpr std::array kDirectSets{"direct_a", "direct_b"};
+/// After this time without a renewal, the node masquerades new connections. A release that does not
+/// know the table therefore never relays them along outdated rankings.
+inline constexpr std::uint64_t kDirectLeaseMilliseconds = 60'000;
+
+/// The clients whose packets have reached the end of a ranking.
+inline constexpr const char* kOrphanSet = "orphans";
+/// How long the nodes' views may differ before such a client is reset.
+inline constexpr std::uint64_t kOrphanWaitMilliseconds = 5'000;
+
+/// Everything that the rules depend on.
+struct RuleSettings {
+  IpAddress self;
+  std::vector<Prefix> clients = {};
+  std::vector<Prefix> containers = {};
+  std::vector<std::string> uplinks = {};  // interface names
+  std::uint16_t max_segment_size = 0;     // of a client's packets that fit into the tunnel
+  bool is_tcp_loose = true;               // net.netfilter.nf_conntrack_tcp_loose
+  std::vector<IpAddress> addresses = {};  // of the services
+  friend bool operator==(const RuleSettings&, const RuleSettings&) = default;
+};
+
+/// The two maps from buckets to next hops that each address has; see BucketRoute.
+enum class Hop : std::uint8_t { first, following };
+std::string bucket_map(Hop hop, const IpAddress& address);
+
+muster::nft::Fields service_key(const Vip& vip);
+
+/// Appends the IPv4 table, with the elements that follow from `settings`.
+void write_return_table(netlink::Writer& out, netlink::Socket& socket,
+                        const RuleSettings& settings);
+/// Appends the IPv6 table, which drops all IPv6 packets from the tunnel.
+void write_ipv6_table(netlink::Writer& out, netlink::Socket& socket);
+
+}  // namespace muster::lb::relay

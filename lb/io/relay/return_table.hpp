@@ -1,0 +1,67 @@
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "base/io/netlink.hpp"
+#include "base/result.hpp"
+#include "base/time.hpp"
+#include "lb/core/direct_return.hpp"
+#include "lb/io/relay/return_rules.hpp"
+#include "lb/io/relay/return_tunnel.hpp"
+
+namespace muster::lb::relay {
+
+/// Reconciles the nftables tables `muster_return`. While the rules stay the same, it ranks only the
+/// addresses whose nodes have changed, and writes only the elements that differ.
+///
+/// Not thread-safe. Errors are the kernel's.
+class ReturnTables {
+ public:
+  struct Wanted {
+    RuleSettings settings;
+    std::set<IpAddress> members;
+    ReturnPlan plan;
+  };
+
+  explicit ReturnTables(netlink::Socket socket) : socket_{std::move(socket)} {}
+
+  /// Returns the services in the kernel, or nothing if it has no table.
+  std::optional<std::set<Vip>> read_services();
+
+  /// `next_hops` has all other nodes of the plan, and a node's entry never changes. With `verify`,
+  /// compares everything with the kernel.
+  Result<void> reconcile(const Wanted& wanted, const NextHopMap& next_hops, bool verify,
+                         TimePoint now);
+  /// Returns when reconcile() has work to do even without a change.
+  TimePoint next_due() const;
+
+  std::uint32_t port() const noexcept { return socket_.port(); }  // see netlink::Socket
+
+ private:
+  /// The next hop of each bucket, by Hop.
+  using Buckets = std::vector<std::array<std::optional<IpAddress>, 2>>;
+  using BucketsByAddress = std::map<IpAddress, Buckets>;
+
+  BucketsByAddress rank_changed(const Wanted& wanted, const NextHopMap& next_hops) const;
+  void write_changes(netlink::Writer& out, const Wanted& before, const Wanted& after);
+  void write_buckets(netlink::Writer& out, const IpAddress& address, const Buckets& before,
+                     const Buckets& after);
+  Result<void> update_elements(const Wanted& wanted, const BucketsByAddress& changed);
+  Result<void> compare_tables(const Wanted& wanted);
+  Result<void> replace_elements(const char* set, const std::set<Vip>& services);
+
+  netlink::Socket socket_;
+  std::optional<Wanted> applied_;  // empty if the kernel's state is unknown
+  BucketsByAddress buckets_;
+  TimePoint renewed_at_{};
+  /// When the orphans from the last change of a ranking are deleted for the second time.
+  std::optional<TimePoint> forget_orphans_at_;
+};
+
+}  // namespace muster::lb::relay

@@ -1,0 +1,387 @@
+"""The guarantees of direct return, with static routes. Nodes 1 and 2 are entry nodes, and nodes 2 to 4 run tasks."""
+
+import contextlib
+import itertools
+import json
+import socket
+import struct
+import subprocess
+
+import pytest
+
+from testkit import require_programs, wait_until
+from testkit.mesos import labels
+from testkit.outside import CLIENTS, DIRECT_RETURN, MASQUERADING, OVERLAY_CONFIG, Site, filter_rules
+from testkit.outside_traffic import Clients
+from testkit.packets import udp_packet, vxlan_payload
+from testkit.policy import task_document
+from testkit.skips import require_release
+from testkit.routing import CLIENT
+
+DEVICE, PORT, VNI = "vip-muster", 61423, 2
+LEASE = "169.254.111.4"
+NUMBERS = itertools.count()
+
+require_programs("conntrack")
+
+
+@pytest.fixture(scope="module")
+def site():
+    with Site(4, DIRECT_RETURN, OVERLAY_CONFIG) as site:
+        for node in site.nodes:
+            node.sysctl("net.ipv4.conf.all.rp_filter", 1)
+        site.start()
+        yield site
+
+
+class App:
+    """Tasks with the option, which end with the test."""
+
+    def __init__(self, site):
+        self.site, self.name, self.tasks = site, f"app{next(NUMBERS)}", []
+
+    def launch(self, *numbers, policy="direct_return", network="host"):
+        self.tasks += [self.site.launch(self.site.nodes[number - 1], self.name, policy, network) for number in numbers]
+        return self.settle()
+
+    def launch_udp(self, number, port):
+        """Reports a task on the host network. The test provides its socket."""
+        node, task_id = self.site.nodes[number - 1], f"{self.name}.{port}"
+        task = task_document(task_id, number, [node.address], {})
+        del task["container"]
+        declared = {"number": port, "name": "dns", "protocol": "udp", "labels": {"labels": labels({"VIP_0": f"/{self.name}:80", "VIP_0_POLICY": "direct_return"})}}
+        self.site.master.start_task(task | {"discovery": {"visibility": "FRAMEWORK", "ports": {"ports": [declared]}}})
+        self.tasks.append(task_id)
+        return self.settle()
+
+    def end(self, task):
+        self.site.master.end_task(task)
+        self.tasks.remove(task)
+
+    def settle(self):
+        """Waits until all running daemons have all tasks. Returns the VIP's address."""
+        def common_address():
+            vips = [self.site.vip(node, self.name) for node in self.site.nodes if node.process]
+            is_known = all(vip and len(vip["backend"]) == len(self.tasks) and not any(one["pending"] for one in vip["backend"]) for vip in vips)
+            return vips[0]["address"].partition(":")[0] if is_known else ""
+
+        self.address = wait_until(common_address, "all nodes have the tasks")
+        return self.address
+
+    def mode(self, node):
+        found = self.site.vip(node, self.name).get("direct_return", {})
+        return found.get("reason", found.get("mode"))
+
+    def wait_for_mode(self, mode, nodes=()):
+        for node in nodes or self.site.nodes:
+            wait_until(lambda: self.mode(node) == mode, f"node {node.number} has the mode {mode}", detail=lambda: self.site.vip(node, self.name))  # noqa: B023
+
+    @contextlib.contextmanager
+    def clients(self, mode="direct", nodes=()):
+        """Yields 30 open connections."""
+        self.wait_for_mode(mode, nodes)
+        with Clients(self.site.client, self.address) as clients:
+            clients.open(24, 6)
+            yield clients
+
+
+@pytest.fixture
+def app(site):
+    site.route_through(site.nodes[0])
+    app = App(site)
+    yield app
+    for task in list(app.tasks):
+        app.end(task)
+
+
+@contextlib.contextmanager
+def reconfigured(site, node, lb, **options):
+    site.configure(node, lb)
+    site.restart(node, **options)
+    try:
+        yield
+    finally:
+        site.configure(node)
+        site.restart(node)
+
+
+def has_relay(node):
+    """Returns whether the node has the device, the table and the port."""
+    return DEVICE in node.ip("link"), "muster_return" in node.sh("nft list tables"), f":{PORT} " in node.sh("ss -lun")
+
+
+def has_lease(node):
+    return LEASE in node.ip("address show dev lo")
+
+
+def sent_packets(node):
+    return json.loads(node.sh(f"ip -json -statistics link show {DEVICE}"))[0]["stats64"]["tx"]["packets"]
+
+
+def new_sources(host, address, count=20):
+    with Clients(host, address) as clients:
+        clients.open(count, 0)
+        return clients.sources()
+
+
+def problem_kinds(node):
+    return {problem["kind"] for problem in node.get("/v1/status")["problems"]}
+
+
+@pytest.mark.parametrize("network", ["host", "bridge", "overlay"])
+def test_task_sees_the_client_and_survives_other_entry_nodes(site, app, network):
+    app.launch(2, 3, 4, network=network)
+    with app.clients() as clients:
+        assert clients.sources() == {CLIENT}
+        assert set(clients.tasks()) == set(app.tasks)
+        site.route_through(site.nodes[1])
+        assert clients.broken() == []
+        with site.distant_mtu(1300):
+            assert clients.download(5, 50_000) == 5
+
+
+def test_connections_follow_a_changed_ranking(site, app):
+    app.launch(4)
+    with app.clients() as clients:
+        app.launch(2, 2, 3, 3)
+        site.route_through(site.nodes[1])
+        assert clients.broken() == []
+
+
+def test_vip_without_the_option_still_masquerades(site, app):
+    address = app.launch(3, policy="")
+    assert app.mode(site.nodes[0]) is None
+    assert new_sources(site.client, address) == {site.nodes[0].address}
+
+
+def test_udp_reaches_the_task_with_the_clients_address(site, app):
+    with site.nodes[2].open_socket(socket.SOCK_DGRAM, timeout=30) as server, site.client.open_socket(socket.SOCK_DGRAM, timeout=30) as client:
+        server.bind(("", 5300))
+        client.connect((app.launch_udp(3, 5300), 80))
+        app.wait_for_mode("direct")
+        for size in (10, 1472, 4000):  # the second fills a packet, and the third is fragmented
+            client.send(bytes(size))
+            request, source = server.recvfrom(9000)
+            assert (len(request), source[0]) == (size, CLIENT)
+            server.sendto(request, source)
+            assert len(client.recv(9000)) == size
+
+
+def test_tunnel_accepts_only_nodes_and_only_these_vips(site, app):
+    entry, node = site.nodes[0], site.nodes[2]
+    with node.open_socket(socket.SOCK_DGRAM, timeout=30) as server:
+        server.bind(("", 5301))
+        address = app.launch_udp(3, 5301)
+        app.wait_for_mode("direct")
+
+        def send(sender, source, destination, port, text):
+            payload = vxlan_payload(node.address, udp_packet(source, destination, port, text))
+            with sender.open_socket(socket.SOCK_DGRAM) as outer:
+                outer.sendto(payload[:4] + struct.pack("!I", VNI << 8) + payload[8:], (node.address, PORT))
+
+        send(site.router, CLIENT, address, 80, b"not from a node")
+        send(entry, CLIENT, node.address, 5301, b"not to a VIP")
+        send(entry, site.nodes[1].address, address, 80, b"with a node as source")
+        send(entry, "10.128.200.2", address, 80, b"with a container as source")
+        send(entry, CLIENT, address, 80, b"valid")
+        assert server.recv(100) == b"valid"
+        server.settimeout(0.5)
+        with pytest.raises(TimeoutError):
+            server.recv(100)
+
+
+def test_local_containers_never_enter_the_tunnel(site, app):
+    entry = site.nodes[0]
+    with reconfigured(site, entry, DIRECT_RETURN.replace(CLIENTS, "0.0.0.0/0")):
+        address = app.launch(3)
+        app.wait_for_mode("direct")
+        before = sent_packets(entry)
+        for host in (entry, site.add_bridge_container(entry, 31200)[0], site.add_container(entry, "10.128.")):
+            assert new_sources(host, address, 3) == {entry.address}
+        assert sent_packets(entry) == before
+        assert new_sources(site.client, address) == {CLIENT}
+        assert sent_packets(entry) > before
+
+
+def test_drained_task_keeps_its_connections_and_gets_no_new_one(site, app):
+    address = app.launch(3, 4)
+    with app.clients() as clients:
+        drained, other = app.tasks
+        site.set_drained(drained)
+        wait_until(lambda: address not in site.nodes[2].sh("nft list set ip muster_return served"), "the node passes new connections on")
+        clients.start_connecting()
+        assert set(clients.wait_for_new_connections()) == {other}
+        assert clients.stop_connecting() == []
+        assert clients.tasks()[drained] > 0 and clients.broken() == []
+
+
+def test_vip_without_a_usable_task_refuses_immediately(site, app):
+    address = app.launch(3)
+    app.wait_for_mode("direct")
+    site.set_drained(app.tasks[0])
+    for node in site.nodes:
+        wait_until(lambda: site.vip(node, app.name)["backend"][0]["state"] == "draining")  # noqa: B023
+    with site.client.open_socket(timeout=30) as client, pytest.raises(ConnectionRefusedError):
+        client.connect((address, 80))
+
+
+def test_sender_whose_connection_no_node_knows_is_reset(site, app):
+    app.launch(3, 4)
+    app.wait_for_mode("direct")
+    with Clients(site.client, app.address) as clients:
+        clients.open(10, 0)
+        for node in site.nodes[2:]:
+            node.sh("conntrack -F")
+        assert {error for _, error in clients.broken()} == {"reset"}
+
+
+def test_different_views_reset_no_live_connection(site, app):
+    """A paused node passes nothing to the new node, twice. The second time must not count as the end of the first."""
+    paused = site.nodes[2]
+    app.launch(4)
+    with app.clients() as clients:
+        for _ in range(2):
+            app.launch(3, 3, 3)
+            wait_until(lambda: "169.254" in paused.sh(f"nft list map ip muster_return following_{app.address.replace('.', '_')}"))
+            paused.kill()
+            paused.sh(f"nft flush map ip muster_return following_{app.address.replace('.', '_')}")
+            wait_until(lambda: CLIENT in paused.sh("nft list set ip muster_return orphans"), "packets of live connections end at the wrong node")
+            site.restart(paused)
+            assert clients.broken() == []
+            wait_until(lambda: CLIENT not in paused.sh("nft list set ip muster_return waiting"), "the wait has ended")
+
+
+def test_restart_keeps_the_device_the_table_and_the_mode(site, app):
+    app.launch(2, 3)
+
+    def identity(node):
+        return node.ip(f"link show {DEVICE}").partition(":")[0], node.sh("nft --handle list chain ip muster_return relay")
+
+    with app.clients() as clients:
+        clients.start_connecting()
+        for node in site.nodes[:3]:
+            before = identity(node)
+            node.stop()
+            assert new_sources(site.client, app.address) == {CLIENT}
+            node.start()
+            wait_until(lambda: new_sources(site.client, app.address) != {CLIENT} or app.mode(node) == "direct", interval=0.05)  # noqa: B023
+            assert new_sources(site.client, app.address) == {CLIENT}
+            assert identity(node) == before
+        assert clients.stop_connecting() == []
+        assert clients.broken() == []
+
+
+@pytest.mark.parametrize("damage", ["nft flush ruleset", f"ip link del {DEVICE}", f"ip address flush dev {DEVICE}",
+                                    f"sysctl -w net.ipv4.conf.{DEVICE}.rp_filter=1", "nft flush set ip muster_return members"])
+def test_damage_is_repaired(site, app, damage):
+    app.launch(3)
+    with app.clients() as clients:
+        for node in (site.nodes[0], site.nodes[2]):
+            node.sh(damage)
+        assert clients.broken() == []
+
+
+def test_saved_ruleset_loads_without_the_device(site, app):
+    app.launch(2, 3)
+    app.wait_for_mode("direct")
+    saved = site.nodes[1].sh("nft list table ip muster_return; nft list table ip6 muster_return")
+    subprocess.run(["unshare", "--net", "nft", "-f", "-"], input=saved, text=True, check=True)
+
+
+def test_node_without_the_key_has_nothing_and_its_vips_masquerade(site, app):
+    entry, plain = site.nodes[0], site.nodes[3]
+    app.launch(3)
+    with app.clients() as direct, reconfigured(site, plain, MASQUERADING):
+        assert has_relay(plain) == (False, False, False)
+        app.launch(4)
+        app.wait_for_mode("disabled", [plain])
+        with app.clients("task_node_cannot_relay", [entry]) as masqueraded:
+            assert site.vip(entry, app.name)["direct_return"]["node"] == plain.address
+            assert masqueraded.sources() == {entry.address}
+            assert direct.broken() == []
+            app.end(app.tasks[-1])
+            app.wait_for_mode("direct", [entry])
+            assert new_sources(site.client, app.address) == {CLIENT}
+            assert masqueraded.broken() == direct.broken() == []
+
+
+def test_removing_the_option_breaks_no_connection(site, app):
+    app.launch(3)
+    with app.clients() as clients:
+        app.launch(4, 4, policy="")
+        app.wait_for_mode(None)
+        wait_until(lambda: new_sources(site.client, app.address) == {site.nodes[0].address}, "new connections are masqueraded")
+        site.route_through(site.nodes[1])
+        assert clients.broken() == []
+    app.end(app.tasks[0])
+    wait_until(lambda: app.address not in site.nodes[0].sh("nft list set ip muster_return addresses"), "the VIP has left the table")
+
+
+def test_node_that_cannot_relay_has_a_problem_and_no_lease(site, app):
+    node = site.nodes[3]
+    app.launch(3, 4)
+    node.stop()
+    output = node.muster("cleanup").stdout
+    assert DEVICE in output and has_relay(node) == (False, False, False) and not has_lease(node)
+    with node.open_socket(socket.SOCK_DGRAM) as other_program:
+        other_program.bind(("", PORT))
+        node.start()
+        wait_until(lambda: has_lease(node) or "direct_return" in problem_kinds(node), "the problem is reported", interval=0.1)
+        assert not has_lease(node)
+        app.wait_for_mode("cannot_relay", [node])
+        app.wait_for_mode("task_node_cannot_relay", site.nodes[:3])
+        assert new_sources(site.client, app.address) == {site.nodes[0].address}
+    app.wait_for_mode("direct")
+    wait_until(lambda: has_lease(node) and "direct_return" not in problem_kinds(node), "the node has recovered")
+
+
+def test_firewall_that_drops_the_port_causes_masquerading_until_it_is_opened(site, app):
+    node = site.nodes[2]
+    app.launch(3)
+    app.wait_for_mode("direct")
+    with filter_rules(node, "input", f"policy drop\nudp dport != {PORT} accept\nmeta l4proto != udp accept"):
+        app.wait_for_mode("task_node_cannot_relay", [site.nodes[0]])
+        assert new_sources(site.client, app.address) == {site.nodes[0].address}
+        with reconfigured(site, node, DIRECT_RETURN + "forward_accept = true\n"):
+            app.wait_for_mode("direct")
+            assert new_sources(site.client, app.address) == {CLIENT}
+    app.wait_for_mode("direct")
+
+
+def test_strict_conntrack_keeps_connections(site, app):
+    def set_loose(value):
+        for node in site.nodes:
+            node.sysctl("net.netfilter.nf_conntrack_tcp_loose", value)
+        for node in site.nodes:
+            wait_until(lambda: ("fin" in node.sh("nft list chain ip muster_return pass_on")) == bool(value), "the rules have changed")  # noqa: B023
+
+    app.launch(4)
+    set_loose(0)
+    try:
+        with app.clients() as clients:
+            app.launch(2, 3, 3)
+            site.route_through(site.nodes[1])
+            assert clients.broken() == []
+    finally:
+        set_loose(1)
+
+
+def test_rollback_of_a_node_breaks_no_vip(site, app):
+    older = require_release("0.8.0") / "muster"
+    entry, node = site.nodes[0], site.nodes[3]
+    app.launch(3, 4)
+    with app.clients() as clients:
+        clients.start_connecting()
+        with reconfigured(site, node, MASQUERADING, muster=older):
+            wait_until(lambda: new_sources(site.client, app.address) == {entry.address}, "new connections are masqueraded")
+            assert clients.broken() == []
+            # The table that the older release ignores still ranks the first task's node, which now has none.
+            site.route_through(node)
+            assert clients.stop_connecting() == []
+            app.end(app.tasks[0])
+            app.launch(2)
+            wait_until(lambda: app.address not in node.sh("nft list set ip muster_return direct_b"), "the lease has expired", timeout=90)
+            with Clients(site.client, app.address) as later:
+                later.open(30, 0)
+                assert set(later.tasks()) == set(app.tasks)
+    app.wait_for_mode("direct")

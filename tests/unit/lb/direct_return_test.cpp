@@ -1,0 +1,308 @@
+#include "lb/core/direct_return.hpp"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include <doctest/doctest.h>
+
+#include "base/external_vip.hpp"
+#include "base/hash.hpp"
+#include "lb/core/vip_status.hpp"
+#include "lb/core/vip_table.hpp"
+#include "tests/support/lb_samples.hpp"
+#include "tests/support/seeds.hpp"
+
+namespace {
+
+using namespace muster;
+using namespace muster::lb;
+using namespace muster::testing;
+
+IpAddress node_address(std::uint64_t number) {
+  return IpAddress{IpAddress::V4{10, 0, static_cast<std::uint8_t>(number >> 8U),
+                                 static_cast<std::uint8_t>(number)}};
+}
+
+std::vector<RankedNode> random_nodes(Rng& rng, std::uint64_t count) {
+  std::vector<RankedNode> nodes;
+  const std::uint64_t first = rng.below(60'000);
+  for (std::uint64_t i = 0; i < count; ++i) {
+    const auto tier = static_cast<NodeTier>(rng.below(4) == 0 ? rng.below(3) : 0);
+    nodes.push_back({node_address(first + i), static_cast<std::uint32_t>(rng.below(4)), tier});
+  }
+  return nodes;
+}
+
+const IpAddress kEntry = ip("192.168.0.1");
+
+TEST_CASE("node ranking: the hash and the routes never change") {
+  CHECK(kReturnBuckets == 4096);
+  CHECK(ranking_hash(0, ip("10.0.0.1"), 0) == 0x84D6F44E66858CA3ULL);
+  CHECK(ranking_hash(4095, ip("10.0.0.1"), 1) == 0x4A304F4A60243105ULL);
+  CHECK(ranking_hash(17, ip("192.168.255.254"), 63) == 0x8DC2E0E7A954442CULL);
+  const std::vector<RankedNode> nodes{{ip("10.0.0.1"), 1},
+                                      {ip("10.0.0.2"), 3},
+                                      {ip("10.0.0.3"), 100},
+                                      {ip("10.0.0.4"), 0, NodeTier::former},
+                                      {ip("10.0.0.5"), 2, NodeTier::host_down}};
+  std::uint64_t digest = 0;
+  for (const BucketRoute& route : route_buckets(nodes, ip("10.0.0.2"))) {
+    digest = mix(mix(digest, route.first ? route.first->v4()[3] : 0),
+                 route.following ? route.following->v4()[3] : 0);
+  }
+  CHECK(digest == 0xDA97566DAA05DFE4ULL);
+}
+
+TEST_CASE("node ranking: from any entry, a packet visits every node once, tier by tier") {
+  for_each_seed(4, [](std::uint64_t seed) {
+    MUSTER_SHOW_SEED(seed);
+    Rng rng{seed};
+    const std::vector<RankedNode> nodes = random_nodes(rng, 1 + rng.below(6));
+    std::map<IpAddress, std::vector<BucketRoute>> routes{{kEntry, route_buckets(nodes, kEntry)}};
+    for (const RankedNode& node : nodes) routes[node.address] = route_buckets(nodes, node.address);
+    std::size_t wrong = 0;
+    for (std::uint32_t bucket = 0; bucket < kReturnBuckets; ++bucket) {
+      const std::optional<IpAddress> first = routes[kEntry][bucket].first;
+      for (const auto& [entry, own] : routes)
+        if (own[bucket].first.value_or(entry) != first) ++wrong;
+      std::vector<NodeTier> visited;
+      for (auto at = first; at && visited.size() <= nodes.size();
+           at = routes[*at][bucket].following) {
+        visited.push_back(std::ranges::find(nodes, *at, &RankedNode::address)->tier);
+      }
+      if (visited.size() != nodes.size() || !std::ranges::is_sorted(visited)) ++wrong;
+    }
+    CHECK(wrong == 0);
+  });
+}
+
+TEST_CASE("node ranking: a new task moves buckets only to its node, which is ready for them") {
+  for_each_seed(4, [](std::uint64_t seed) {
+    MUSTER_SHOW_SEED(seed);
+    Rng rng{seed};
+    std::vector<RankedNode> nodes = random_nodes(rng, 2 + rng.below(6));
+    const IpAddress added = ip("172.16.0.1");
+    const auto before = route_buckets(nodes, kEntry);
+    const auto own_before = route_buckets(nodes, added);
+    nodes.push_back({added});
+    const auto after = route_buckets(nodes, kEntry);
+    const auto own_after = route_buckets(nodes, added);
+    std::size_t moved = 0;
+    std::size_t wrong = 0;
+    for (std::uint32_t bucket = 0; bucket < kReturnBuckets; ++bucket) {
+      if (own_before[bucket].following != own_after[bucket].following) ++wrong;
+      if (before[bucket].first == after[bucket].first) continue;
+      ++moved;
+      if (after[bucket].first != added || own_after[bucket].following != before[bucket].first)
+        ++wrong;
+    }
+    CHECK(moved > 0);
+    CHECK(wrong == 0);
+  });
+}
+
+/// A node's slots divide its share equally. The seed is fixed, because about one placement in
+/// 10,000 exceeds the bound.
+TEST_CASE("node ranking: none of 50 tasks on 20 nodes gets 1.5 times the mean") {
+  constexpr std::uint32_t kTasks = 50;
+  constexpr std::uint64_t kNodes = 20;
+  Rng rng{1};
+  double highest = 0;
+  for (int placement = 0; placement < 100; ++placement) {
+    std::vector<RankedNode> nodes;
+    const std::uint64_t first = rng.below(60'000);
+    for (std::uint64_t i = 0; i < kNodes; ++i) nodes.push_back({node_address(first + i)});
+    for (std::uint64_t task = kNodes; task < kTasks; ++task) ++nodes[rng.below(kNodes)].weight;
+    std::map<IpAddress, double> buckets;
+    for (const BucketRoute& route : route_buckets(nodes, kEntry)) ++buckets[*route.first];
+    for (const RankedNode& node : nodes) {
+      highest = std::max(highest, buckets[node.address] / node.weight * kTasks / kReturnBuckets);
+    }
+  }
+  MESSAGE("highest share: " << highest << " times the mean");
+  CHECK(highest <= 1.5);
+}
+
+/// Node 1 plans. Nodes 1 to 99 can relay until a test says otherwise.
+struct Planning {
+  Planning() {
+    (void)table.set_node({nodes.self});
+    for (std::uint64_t number = 2; number < 100; ++number)
+      nodes.members[node_address(number)] = true;
+  }
+
+  static Task task_on(std::uint64_t node, std::uint64_t number,
+                      std::string_view address = "11.0.0.1", bool has_option = true) {
+    VipLabel label = literal(address, 80);
+    if (has_option) label.policy.locality = VipPolicy::Locality::direct_return;
+    Task made = task("web." + std::to_string(number), {label},
+                     {to_string(Endpoint{node_address(node), port(30'000 + number)})});
+    made.agent_addresses = {node_address(node)};
+    return made;
+  }
+
+  /// Applies a change as the balancer would, and plans.
+  ReturnPlan apply(Change<Task> change) {
+    ClusterDelta delta;
+    delta.tasks = {std::move(change)};
+    for (const Vip& touched : table.apply(delta)) {
+      Applied& slots = applied[touched] = {};
+      for (const Backend& backend : table.desired(touched).value_or(Service{touched}).backends) {
+        if (backend.weight > 0) slots.slots.emplace_back(backend.endpoint);
+      }
+      if (!slots.slots.empty()) slots.selector.emplace();
+    }
+    return plan();
+  }
+  ReturnPlan plan() { return planner.plan(table, applied, nodes, now); }
+  std::optional<MasqueradeReason> reason() const { return planner.modes().at(vip).reason; }
+  std::vector<RankedNode> ranking() { return plan().rankings.at(vip.endpoint.address); }
+
+  const Vip vip = tcp("11.0.0.1:80");
+  VipTable table;
+  AppliedTable applied;
+  RelayNodes nodes{node_address(1)};
+  ReturnPlanner planner{*Prefix::parse("11.0.0.0/8")};
+  TimePoint now{};
+};
+
+TEST_CASE_FIXTURE(Planning, "direct return: a VIP without the option is not planned") {
+  CHECK(apply(added(task_on(2, 1, "11.0.0.1", false))) == ReturnPlan{});
+  CHECK(planner.modes().empty());
+  CHECK_FALSE(planned_status(table, vip).direct_return);
+}
+
+TEST_CASE_FIXTURE(Planning, "direct return: nodes are ranked by their serving tasks") {
+  apply(added(task_on(2, 1)));
+  apply(added(task_on(2, 2)));
+  Task local = task_on(1, 3);
+  ReturnPlan result = apply(added(local));
+  CHECK(result.direct == std::set{vip});
+  CHECK(result.served == std::set{vip});
+  CHECK(ranking() == std::vector<RankedNode>{{node_address(1), 1}, {node_address(2), 2}});
+  CHECK(planned_status(table, vip).direct_return == ReturnMode{MasqueradeReason::disabled});
+  CHECK(table.desired(vip)->slot_count == 2);  // a refused SYN is retried
+
+  Task drained = local;
+  drained.exclusion = Exclusion::drained;
+  result = apply(changed(local, drained));
+  CHECK(result.served.empty());
+  CHECK(ranking() == std::vector<RankedNode>{{node_address(1), 0}, {node_address(2), 2}});
+}
+
+TEST_CASE_FIXTURE(Planning, "direct return: the entry node refuses if no task is usable") {
+  Task unhealthy = task_on(2, 1);
+  unhealthy.health = Health::unhealthy;
+  const ReturnPlan result = apply(added(unhealthy));
+  CHECK(result.direct.empty());
+  CHECK(result.services == std::set{vip});
+}
+
+TEST_CASE_FIXTURE(Planning, "direct return: a node that cannot relay causes masquerading") {
+  apply(added(task_on(2, 1)));
+  nodes.members[node_address(3)] = false;
+  Task starting = task_on(3, 2);
+  starting.state = TaskState::staging;
+  CHECK(apply(added(starting)).direct == std::set{vip});
+  CHECK(apply(changed(starting, task_on(3, 2))).direct.empty());
+  CHECK(planner.modes().at(vip) ==
+        ReturnMode{MasqueradeReason::task_node_cannot_relay, node_address(3)});
+  CHECK(ranking() == std::vector<RankedNode>{{node_address(2)}});
+  nodes.can_self_relay = false;
+  plan();
+  CHECK(reason() == MasqueradeReason::cannot_relay);
+}
+
+TEST_CASE_FIXTURE(Planning,
+                  "direct return: a node that stops relaying is ranked last for an hour") {
+  apply(added(task_on(2, 1)));
+  nodes.members[node_address(2)] = false;
+  now += kFormerRelayTime - Duration{1};
+  CHECK(ranking() == std::vector<RankedNode>{{node_address(2), 1, NodeTier::former}});
+  CHECK(reason() == MasqueradeReason::task_node_cannot_relay);
+  now += Duration{1};
+  CHECK(ranking().empty());
+}
+
+TEST_CASE_FIXTURE(Planning, "direct return: a dead host does not change the mode") {
+  apply(added(task_on(2, 1)));
+  apply(added(task_on(3, 2)));
+  Task lost = task_on(3, 2);
+  lost.host_down = true;
+  nodes.members[node_address(3)] = false;
+  CHECK(apply(changed(task_on(3, 2), lost)).direct == std::set{vip});
+  CHECK(ranking().back().tier == NodeTier::host_down);
+}
+
+TEST_CASE_FIXTURE(Planning,
+                  "direct return: a node that gossip does not list relays only if it did") {
+  nodes.members.clear();
+  planner.adopt({vip}, {node_address(2)}, now);
+  CHECK(apply(added(task_on(2, 1))).direct == std::set{vip});
+  CHECK(apply(added(task_on(3, 2))).direct.empty());
+}
+
+TEST_CASE_FIXTURE(Planning, "direct return: relaying outlasts the option until its tasks end") {
+  const Task without = task_on(2, 1, "11.0.0.1", false);
+  SUBCASE("an older publisher drops the option") {
+    apply(added(task_on(2, 1)));
+    apply(changed(task_on(2, 1), without));
+  }
+  SUBCASE("the daemon restarts afterwards") {
+    planner.adopt({vip}, {node_address(2)}, now);
+    apply(added(without));
+  }
+  const ReturnPlan result = apply(added(task_on(3, 2, "11.0.0.1", false)));
+  CHECK(result.services == std::set{vip});
+  CHECK(result.direct.empty());
+  CHECK(planner.modes().empty());
+  CHECK(apply(removed(without)) == ReturnPlan{});
+}
+
+TEST_CASE_FIXTURE(Planning, "direct return: unsupported VIPs have a reason") {
+  Task declared = task_on(2, 1);
+  MasqueradeReason expected{};
+  SUBCASE("IPv6") {
+    declared = task_on(2, 1, "fd01:c::1");
+    expected = MasqueradeReason::ipv6;
+  }
+  SUBCASE("an address outside the range") {
+    declared = task_on(2, 1, "192.0.2.9");
+    expected = MasqueradeReason::outside_vip_range;
+  }
+  SUBCASE("a static VIP") {
+    declared.framework_id = FrameworkId{std::string{kExternalFramework}};
+    expected = MasqueradeReason::static_vip;
+  }
+  SUBCASE("a canary") {
+    apply(added(as_canary(task_on(3, 2, "11.0.0.1", false), 10)));
+    expected = MasqueradeReason::canary;
+  }
+  CHECK(apply(added(declared)) == ReturnPlan{});
+  REQUIRE(planner.modes().size() == 1);
+  CHECK(planner.modes().begin()->second.reason == expected);
+  CHECK_FALSE(explain(planner.modes().begin()->second).empty());
+}
+
+TEST_CASE_FIXTURE(Planning, "direct return: the limit of nodes") {
+  for (std::uint64_t node = 1; node <= kMaxReturnNodes; ++node) apply(added(task_on(node, node)));
+  CHECK_FALSE(reason());
+  CHECK(apply(added(task_on(kMaxReturnNodes + 1, 0))).direct.empty());
+  CHECK(reason() == MasqueradeReason::too_many_nodes);
+}
+
+TEST_CASE_FIXTURE(Planning, "direct return: the limit of addresses") {
+  for (std::uint64_t i = 1; i <= kMaxReturnAddresses; ++i)
+    apply(added(task_on(2, i, "11.0.0." + std::to_string(i + 1))));
+  CHECK(plan().direct.size() == kMaxReturnAddresses);
+  const ReturnPlan result = apply(added(task_on(2, 0)));
+  const Vip highest = tcp("11.0.0." + std::to_string(kMaxReturnAddresses + 1) + ":80");
+  CHECK(result.direct.size() == kMaxReturnAddresses);
+  CHECK(planner.modes().at(highest).reason == MasqueradeReason::too_many_addresses);
+  CHECK(result.services.contains(highest));  // for its open connections
+}
+
+}  // namespace
