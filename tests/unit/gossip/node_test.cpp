@@ -209,7 +209,8 @@ TEST_CASE("discard() cancels a queued takeover, but no other queued work") {
     });
   };
   const auto has_snapshot = [&] { return records_by_shard.has_value(); };
-  // On a busy machine, the queue may drain before this thread looks, so it tries again.
+  // On a busy machine, the queue may drain before this thread looks. Each round therefore queues
+  // more writes than the last.
   bool tags_overtook_writes = false;
   for (int round = 0; round < 100 && !tags_overtook_writes; ++round) {
     const std::map<std::string, std::string> tags{{"round", std::to_string(round)}};
@@ -217,7 +218,7 @@ TEST_CASE("discard() cancels a queued takeover, but no other queued work") {
     for (std::size_t i = 0; i < kOwnRecords; ++i) {
       writes.push_back({"own", std::to_string(i), std::vector{static_cast<std::byte>(round)}});
     }
-    node.publish(std::move(writes));
+    for (int copy = 0; copy <= round; ++copy) node.publish(writes);
     node.begin_publishing({"tasks"});
     node.publish({{"tasks/stale", "task", value}});
     node.stop_publishing();
