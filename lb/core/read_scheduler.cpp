@@ -61,6 +61,8 @@ void ReadScheduler::record_foreign_change(bool is_unconfirmed, TimePoint now) {
 }
 
 TimePoint ReadScheduler::Throttle::delay(TimePoint now, bool is_untrusted) {
+  // The previous read may have started before its time. The pauses must not add up in that case.
+  last_read = std::min(last_read, now);
   const bool is_repeated = now < last_read + pause * 2;
   burst = is_repeated ? burst + 1 : 1;
   pause = is_repeated && is_untrusted ? std::min(pause * 2, kMaxForeignPause) : kForeignPause;

@@ -175,3 +175,16 @@ TEST_CASE("read scheduler: writes wait for a late first read") {
   CHECK(scheduler.finish_read(60s, 1s, now + 60s) == ReadVerdict::adopt);
   CHECK(scheduler.last_comparison() == TimePoint{});
 }
+
+TEST_CASE_FIXTURE(Reads, "read scheduler: a past stream of changes does not delay later repairs") {
+  now += 30s;  // the comparison is overdue, so reads start before their requests are due
+  for (int read = 0; read < 200; ++read) {
+    if (scheduler.state() == ReadState::idle) start_next();
+    scheduler.record_foreign_change(false, now);
+    REQUIRE(finish(50ms) != ReadVerdict::adopt);
+  }
+  if (scheduler.state() == ReadState::idle) start_next();
+  REQUIRE(finish(50ms) == ReadVerdict::adopt);
+  now += 5s;
+  CHECK(repair_changes(1).front().count() == 0);
+}
