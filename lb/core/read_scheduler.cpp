@@ -20,6 +20,9 @@ constexpr int kReadPause = 20;
 constexpr Duration kMaxReadPause{600'000};
 /// A comparison stays overdue while its read runs, and the caller must not spin meanwhile.
 constexpr Duration kMinComparisonWait{100};
+/// The minimum time for a container's writes between two exclusive reads. Unlike the host, a
+/// container does not write immediately after a read, but waits for its turn.
+constexpr Duration kWriteWindow{100};
 
 }  // namespace
 
@@ -124,8 +127,13 @@ ReadScheduler::Verdict ReadScheduler::finish_read(Duration took, Duration slow_r
   MUSTER_ASSERT(is_reading());
   read_duration_ = took;
   const State finished = std::exchange(state_, State::idle);
-  // The foreign change has requested the next read. The writes that have waited go first.
-  if (finished == State::exclusive_stale) return Verdict::discard;
+  if (finished == State::exclusive_stale) {
+    // The foreign change has requested the next read. The writes that have waited go first.
+    if (options_.is_untrusted && requested_at_) {
+      requested_at_ = std::max<TimePoint>(*requested_at_, now + kWriteWindow);
+    }
+    return Verdict::discard;
+  }
   if (finished != State::shared_stale) return Verdict::adopt;
   if (foreign_change_ == ForeignChange::none && took > slow_read) {
     complete_comparison(now);

@@ -188,3 +188,15 @@ TEST_CASE_FIXTURE(Reads, "read scheduler: a past stream of changes does not dela
   now += 5s;
   CHECK(repair_changes(1).front().count() == 0);
 }
+
+TEST_CASE("read scheduler: a container's deferred writes get a turn between two exclusive reads") {
+  const auto wait_after_stale_read = [](Reads reads) {
+    reads.scheduler.record_foreign_change(false, reads.now);
+    reads.start_next();
+    reads.scheduler.record_foreign_change(false, reads.now);
+    REQUIRE(reads.finish(5s) == ReadVerdict::discard);
+    return reads.start_next().count();
+  };
+  CHECK(wait_after_stale_read(Reads{true}) == 100);
+  CHECK(wait_after_stale_read(Reads{false}) == 0);
+}
