@@ -18,7 +18,7 @@ constexpr Duration kMaxForeignPause{16'000};
 /// VIPs are retried only once per interval.
 constexpr int kReadPause = 20;
 constexpr Duration kMaxReadPause{600'000};
-/// A comparison stays overdue while its read runs, and the caller must not spin meanwhile.
+/// A comparison stays overdue during its read, which must not make the caller spin.
 constexpr Duration kMinComparisonWait{100};
 /// The minimum time for a container's writes between two exclusive reads. Unlike the host, a
 /// container does not write immediately after a read, but waits for its turn.

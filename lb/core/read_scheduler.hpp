@@ -93,7 +93,7 @@ class ReadScheduler {
   bool fail_read(bool knows_kernel, TimePoint now);
 
  private:
-  /// What is known about foreign changes since the last adoption.
+  /// The latest foreign change since the last adoption.
   enum class ForeignChange : std::uint8_t { none, unconfirmed, confirmed };
 
   /// Limits the rate of the reads that foreign changes request.
