@@ -1,5 +1,6 @@
 """A daemon with its own streaming master and network namespace, and the CPU time that it needs for some work."""
 import contextlib
+import itertools
 import json
 import pathlib
 import re
@@ -17,6 +18,7 @@ from testkit.namespaces import ip
 from testkit.web import fetch
 
 BACKENDS = 10
+ROUTE_INTERVAL = 10  # every tenth app has an ingress route
 USED_VIPS = 50  # the first apps, whose backends accept connections
 CHANGES_PER_SECOND = 20
 IDLE_CHECK_SECONDS = 0.002
@@ -42,9 +44,9 @@ def routed_task(number: int, vips: int, protocol: str = "tcp") -> Json:
 
 
 def app_task(number: int, vips: int, protocol: str = "tcp") -> Json:
-    """Like routed_task(), but only every tenth app has an ingress route."""
+    """Like routed_task(), but only some apps have an ingress route."""
     result = routed_task(number, vips, protocol)
-    if number % vips % 10 != 0:
+    if number % vips % ROUTE_INTERVAL != 0:
         del result["labels"]
     return result
 
@@ -107,15 +109,20 @@ class Node:
         self.wait_until_idle()
         return self.daemon.cpu_seconds() - before
 
-    def change_seconds(self, changes: list[list[Json]]) -> float:
-        """Publishes the events of each change at a fixed rate, and returns the CPU time per change."""
-        def publish() -> None:
-            for events in changes:
-                for event in events:
-                    self.master.publish(event)
-                time.sleep(1 / CHANGES_PER_SECOND)
+    def change_seconds(self, changes: list[list[Json]]) -> list[float]:
+        """Publishes the events of each change at a fixed rate, and returns the CPU time from each change to the next.
 
-        return self.cpu_seconds(publish) / len(changes)
+        Periodic jobs run in a minority of these intervals. The median is therefore the cost of a change alone, and the mean includes the jobs.
+        """
+        self.wait_until_idle()
+        readings = [self.daemon.cpu_seconds()]
+        for events in changes:
+            for event in events:
+                self.master.publish(event)
+            time.sleep(1 / CHANGES_PER_SECOND)
+            self.wait_until_idle()
+            readings.append(self.daemon.cpu_seconds())
+        return [after - before for before, after in itertools.pairwise(readings)]
 
 
 @contextlib.contextmanager

@@ -7,12 +7,13 @@ import dataclasses
 import pathlib
 import re
 import resource
+import statistics
 import subprocess
 from collections.abc import Callable, Iterator
 
 import yaml  # type: ignore[import]
 
-from growth.node import Json, Node, start_events, update_event
+from growth.node import ROUTE_INTERVAL, Json, Node, start_events, update_event
 from testkit import SOURCE, mesos
 from testkit.mesos_stream import value
 from testkit.web import request
@@ -135,12 +136,12 @@ def change_costs(node: Node, count: int, is_selected: Callable[[str], bool]) -> 
 
     def measure(kind: str, changes: list[list[Json]], extra_backends: int) -> None:
         if is_selected(kind):
-            costs[kind] = Cost(node.change_seconds(changes))
+            costs[kind] = Cost(statistics.median(node.change_seconds(changes)))
         else:  # later changes depend on this one
             node.change_seconds([[event for events in changes for event in events]])
         node.wait_for_backends(node.tasks + extra_backends)
 
-    tasks = [node.new_task(app) for app in range(count)]
+    tasks = [node.new_task(number * ROUTE_INTERVAL) for number in range(count)]  # their apps have ingress routes
     measure("a task starts", [start_events(task) for task in tasks], count)
     measure("a health check fails", [[update_event(task, "TASK_RUNNING", healthy=False)] for task in tasks], 0)
     measure("a health check passes", [[update_event(task, "TASK_RUNNING", healthy=True)] for task in tasks], count)

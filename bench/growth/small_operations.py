@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 import verdict
-from growth.node import CHANGES_PER_SECOND, USED_VIPS, Node, running_node, start_events, update_event
+from growth.node import CHANGES_PER_SECOND, USED_VIPS, Json, Node, running_node, start_events, update_event
 from testkit import run
 
 UNRELATED_FLOWS = 20_000
@@ -55,6 +55,19 @@ def foreign_commit(bench: Any, node: Node) -> Sampler:
     return lambda: node.cpu_seconds(lambda: run("nft", "table ip other { chain other { counter; }; }", check=True)) + reconcile()
 
 
+def start_and_kill(node: Node, tasks: list[Json]) -> list[float]:
+    seconds = node.change_seconds([events for task in tasks for events in (start_events(task), [update_event(task, "TASK_KILLED")])])
+    node.wait_for_backends(node.tasks)
+    return seconds
+
+
+def one_change(summarize: Callable[[list[float]], float]) -> Callable[[Any, Node], Sampler]:
+    def prepare(bench: Any, node: Node) -> Sampler:
+        return lambda: summarize(start_and_kill(node, [node.new_task(app) for app in range(bench.size(CHANGES_PER_SECOND, 2))]))
+
+    return prepare
+
+
 def task_changes(protocol: str, apps_in_use: bool = False) -> Callable[[Any, Node], Sampler]:
     def prepare(bench: Any, node: Node) -> Sampler:
         node.namespace.sysctl("net.netfilter.nf_conntrack_udp_timeout", 3600)
@@ -65,9 +78,7 @@ def task_changes(protocol: str, apps_in_use: bool = False) -> Callable[[Any, Nod
 
         def sample() -> float:
             tasks = [node.new_task(app, protocol) for app in range(bench.size(min(CHANGES_PER_SECOND, USED_VIPS), 2))]
-            seconds = node.change_seconds([events for task in tasks for events in (start_events(task), [update_event(task, "TASK_KILLED")])])
-            node.wait_for_backends(node.tasks)
-            return seconds
+            return statistics.mean(start_and_kill(node, tasks))  # UDP flows are flushed only after some changes
 
         return sample
 
@@ -93,6 +104,10 @@ class Comparison:
 
 
 COMPARISONS = {
+    "growth.task.alone": Comparison("a task change with 10,000 VIPs", Setup(one_change(statistics.median), 10_000),
+                                    "1,000 VIPs", Setup(one_change(statistics.median), 1_000), 2),
+    "growth.task.with-jobs": Comparison("the same with the periodic jobs, at 20 changes per second", Setup(one_change(statistics.mean), 10_000),
+                                        "1,000 VIPs", Setup(one_change(statistics.mean), 1_000), None),
     "growth.udp": Comparison("a UDP task change, with 20,000 unrelated flows", Setup(task_changes("udp"), 1_000, protocol="udp"),
                              "TCP", Setup(task_changes("tcp"), 1_000), 2),
     "growth.udp-used": Comparison("the same if the VIPs have flows", Setup(task_changes("udp", True), 1_000, protocol="udp"),
