@@ -57,10 +57,11 @@ class Feature:
     description: str
     sections: str
     count_instances: Callable[[Node], int]
+    samples_per_round: int = 1
 
 
 FEATURES = {
-    "growth.burst.vip": Feature("VIPs and DNS", "", kernel_backends),
+    "growth.burst.vip": Feature("VIPs and DNS", "", kernel_backends, samples_per_round=3),  # the number of kernel updates varies
     "growth.burst.dns": Feature("DNS", NO_LB, dns_instances),
     "growth.burst.ingress": Feature("the ingress and DNS", NO_LB + EDGE, haproxy_servers),
 }
@@ -106,7 +107,7 @@ def compare(bench: Any, row: Any, name: str) -> list[Any]:
     samples: dict[str, tuple[list[float], list[float]]] = {kind: ([], []) for kind in BURSTS}
     with contextlib.ExitStack() as stack:
         nodes = [start_node(bench, stack, feature, apps) for apps in (1, bench.size(APPS, 5))]
-        for _ in range(bench.rounds):
+        for _ in range(bench.size(bench.rounds * feature.samples_per_round, 1)):
             tasks = [[routed_task(node.next_task + number, node.vips) for number in range(count)] for node in nodes]
             for kind, burst in BURSTS.items():
                 for node, own_tasks, taken in zip(nodes, tasks, samples[kind]):
