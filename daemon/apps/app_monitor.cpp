@@ -203,8 +203,8 @@ void AppMonitor::erase_resolved_routes() {
 
 void AppMonitor::sample_conditions() {
   // All nodes reject the same VIP addresses, so one of them reports those.
-  AppFactList unserved =
-      labels_.list(modules_.state.cluster().leading() ? modules_.lb.running_balancer() : nullptr);
+  AppFactList unserved = labels_.list(
+      modules_.state.cluster().leading() ? modules_.lb.running_balancer() : nullptr, tracker_);
   std::ranges::move(modules_.edge.unserved_routes(), std::back_inserter(unserved));
   std::ranges::move(modules_.policy.closed_tasks(), std::back_inserter(unserved));
   for (AppFact& fact : unserved) fact.node = address_;

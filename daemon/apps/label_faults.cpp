@@ -6,6 +6,7 @@
 #include "base/nearest.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
+#include "daemon/apps/app_tracker.hpp"
 #include "daemon/lb/listings.hpp"
 #include "daemon/mesos/mesos_module.hpp"
 #include "lb/core/vip_table.hpp"
@@ -95,9 +96,11 @@ AppFinding LabelFaults::parser_error(const Task& task) const {
 void LabelFaults::apply(const ClusterDelta& delta) {
   for (const auto& [before, after] : delta.tasks) {
     if (before != nullptr && !suspects_.empty()) {
-      const auto app = suspects_.find(app_id_of(*before));
-      if (app != suspects_.end() && app->second.erase(key_of(*before)) > 0 && app->second.empty()) {
-        suspects_.erase(app);
+      const std::string id = app_id_of(*before);
+      const auto app = suspects_.find(id);
+      if (app != suspects_.end() && app->second.erase(key_of(*before)) > 0) {
+        if (app->second.empty()) suspects_.erase(app);
+        update_faulty(id);
       }
     }
     if (after == nullptr || task_reason(*after) != Reason::ok) continue;
@@ -107,15 +110,35 @@ void LabelFaults::apply(const ClusterDelta& delta) {
       if (group.has_failed()) finding = std::move(group);
     }
     if (finding.is_ok() && std::ranges::none_of(after->ports, has_literal_vip)) continue;
-    suspects_[app_id_of(*after)][key_of(*after)] = {after, std::move(finding)};
+    const std::string id = app_id_of(*after);
+    suspects_[id][key_of(*after)] = {after, std::move(finding)};
+    update_faulty(id);
   }
 }
 
-AppFactList LabelFaults::list(const lb::Balancer* balancer) const {
+/// An app's first task stands for all of them.
+void LabelFaults::update_faulty(const std::string& id) {
+  const auto app = suspects_.find(id);
+  if (app == suspects_.end() || app->second.begin()->second.finding.is_ok()) {
+    faulty_.erase(id);
+  } else {
+    faulty_.insert(id);
+  }
+}
+
+AppFactList LabelFaults::list(const lb::Balancer* balancer, const AppTracker& tracker) const {
+  std::set<std::string> ids = faulty_;
+  if (balancer != nullptr) {
+    for (const VipLabel& label : balancer->table().rejected_labels()) {
+      for (const std::string& id : tracker.apps_of(vip_label(label))) {
+        if (suspects_.contains(id)) ids.insert(id);
+      }
+    }
+  }
   AppFactList facts;
   std::size_t group_faults = 0;
-  for (const auto& [id, tasks] : suspects_) {
-    const auto& [task, finding] = tasks.begin()->second;
+  for (const std::string& id : ids) {
+    const auto& [task, finding] = suspects_.at(id).begin()->second;
     const bool is_excess =
         finding.reason == Reason::no_edge_group && ++group_faults > kMaxGroupFaults;
     if (!finding.is_ok() && !is_excess) facts.push_back(unserved_fact(id, finding));

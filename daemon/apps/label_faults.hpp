@@ -13,6 +13,7 @@
 
 namespace muster::daemon {
 
+class AppTracker;
 class MesosModule;
 
 /// Returns the groups of all HAPROXY_GROUP and HAPROXY_{n}_GROUP labels.
@@ -25,7 +26,7 @@ AppFinding diagnose_rejected_vip(const std::string& vip, const std::string& why)
 AppFinding diagnose_edge_group(const TaskList& tasks, const std::set<std::string>& served);
 
 /// Finds the apps with a label that this node ignores. The cost of list() is proportional to the
-/// apps with such a label or with a literal VIP address.
+/// number of these apps.
 class LabelFaults {
  public:
   LabelFaults(const MesosModule& mesos, const Config& config);
@@ -34,7 +35,7 @@ class LabelFaults {
   /// Returns the most serious error that the Mesos parser has found in the task's labels.
   AppFinding parser_error(const Task& task) const;
   /// With a balancer, also returns the VIP addresses that it rejects.
-  AppFactList list(const lb::Balancer* balancer) const;
+  AppFactList list(const lb::Balancer* balancer, const AppTracker& tracker) const;
 
  private:
   struct Suspect {
@@ -42,9 +43,13 @@ class LabelFaults {
     AppFinding finding;
   };
 
+  void update_faulty(const std::string& id);
+
   const MesosModule& mesos_;
   std::set<std::string> edge_groups_;                           // empty unless this is an edge node
   std::map<std::string, std::map<TaskKey, Suspect>> suspects_;  // by app ID
+  /// The suspects with a finding. The others only have a literal VIP address.
+  std::set<std::string> faulty_;
 };
 
 }  // namespace muster::daemon

@@ -26,6 +26,7 @@ void VipAddresses::add(const VipLabel& label, std::set<Vip>& touched) {
     report_({"vip_address", to_string(Endpoint{std::get<IpAddress>(label.host), label.port}),
              "the VIP is ignored because " + std::string{reason} +
                  "; use a named VIP or an unused address"});
+    rejected_.insert(label);
   }
   bool has_v4 = false;
   bool has_v6 = false;
@@ -54,6 +55,7 @@ void VipAddresses::add(const VipLabel& label, std::set<Vip>& touched) {
 void VipAddresses::remove(const VipLabel& label, std::set<Vip>& touched) {
   dual_stack_.erase(label);
   excluded_.erase(label);
+  rejected_.erase(label);
   for (const Vip& vip : vips_of(label)) {
     const auto claims = claims_.find(vip);
     if (claims == claims_.end()) continue;

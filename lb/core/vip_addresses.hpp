@@ -50,6 +50,8 @@ class VipAddresses {
   bool is_cluster_host(const IpAddress& address) const;
   /// Returns why a label's literal address cannot be a VIP on this node, or an empty string.
   std::string_view rejection_reason(const VipLabel& label) const;
+  /// Returns the declared labels that have a rejection_reason().
+  const std::set<VipLabel>& rejected() const noexcept { return rejected_; }
   /// Returns the VIPs that the label stands for, whether or not a task declares it.
   std::vector<Vip> vips_of(const VipLabel& label) const;
 
@@ -97,6 +99,7 @@ class VipAddresses {
   std::map<VipName, std::vector<IpAddress>> former_;
   std::map<Vip, std::map<ClaimKey, const Declaration*>> claims_;  // no inner map is empty
   std::set<VipLabel> excluded_;                                   // by kMaxVips
+  std::set<VipLabel> rejected_;
   std::set<VipLabel> dual_stack_;
 };
 

@@ -123,6 +123,8 @@ class VipTable final : private BackendHealth::Declarations {
   std::vector<TaskKey> tasks_of(const Vip& vip) const;
   /// Returns why an address label cannot be a VIP on this node, or an empty string.
   std::string_view whose(const VipLabel& label) const { return addresses_.rejection_reason(label); }
+  /// Returns the declared labels whose address cannot be a VIP on this node.
+  const std::set<VipLabel>& rejected_labels() const noexcept { return addresses_.rejected(); }
 
   /// The address of this node by which the cluster knows it: its agent's, else its master's. None:
   /// there is neither, or not yet.

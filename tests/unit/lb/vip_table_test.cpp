@@ -333,6 +333,10 @@ TEST_CASE("the address of a named VIP is nobody else's, also while the name has 
   CHECK(table.vips().empty());
   table.apply(tasks({added(redis)}));
   CHECK(backends_of(table, vip) == of_redis);
+  table.apply(tasks({removed(thief)}));
+  CHECK(table.rejected_labels().empty());
+  table.apply(tasks({added(thief)}));
+  CHECK(table.rejected_labels() == std::set{literal("11.202.66.36", 6379)});
   // Once the name has lost it, it is free.
   CHECK(table.apply(allocations({removed(allocated)})) == std::vector{vip});
   CHECK(backends_of(table, vip) == std::vector<Backend>{{at("192.168.0.2:1"), 1}});
@@ -526,7 +530,9 @@ TEST_CASE("the address of a machine is no VIP, whichever of the two comes first"
   CHECK(problems[0].kind == "vip_address");
   CHECK(table.vips().empty());
   CHECK(table.apply(agent_goes).empty());  // there is still the master
+  CHECK(table.rejected_labels() == std::set{literal("10.1.2.3", 80)});
   CHECK(table.apply(master_goes) == std::vector{vip});
+  CHECK(table.rejected_labels().empty());
   CHECK(backends_of(table, vip).size() == 1);
 }
 
