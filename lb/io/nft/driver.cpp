@@ -27,6 +27,7 @@
 #include "lb/io/nft/elements.hpp"
 #include "lb/io/nft/final_counts.hpp"
 #include "lb/io/nft/link.hpp"
+#include "lb/io/nft/rule_repair.hpp"
 #include "lb/io/nft/schema.hpp"
 #include "lb/io/nft/slot_reader.hpp"
 
@@ -119,7 +120,6 @@ class NftDriver final : public Driver {
   Result<KernelState> read_tables();
   Result<KernelState> read_elements();
   bool add_used_vips();
-  Result<nft::TableChange> repair_rules(netlink::Socket& socket, Family family);
   Result<void> read_sets(netlink::Socket& socket, Family family, nft::ElementReader& elements);
   const std::optional<Prefix>& range(Family family) const {
     return family == Family::v4 ? config_.range_v4 : config_.range_v6;
@@ -296,60 +296,6 @@ Result<void> NftDriver::read_sets(netlink::Socket& socket, Family family,
   return {};
 }
 
-/// Appends the optional rules that the kernel's table has or needs. A table of release 0.4.0 has
-/// no set of outside ports, and the transaction that creates the set must also fill it.
-void redeclare_optional_rules(netlink::Writer& out, netlink::Socket& socket,
-                              const nft::SchemaOptions& options) {
-  const auto read = nft::read_optional_rules(socket, options);
-  const auto present = read ? *read : nft::OptionalRules{.outside = true, .udp = true};
-  std::set<Vip> vips;
-  const auto add = [&](Protocol protocol) {
-    for (const nft::Set set : {nft::Set::vips, nft::Set::refused}) {
-      (void)nft::dump_set(
-          socket, options.family, options.table, nft::set_name(set, protocol),
-          [&](const auto& dump) { nft::read_vips(dump, options.family, protocol, vips); });
-    }
-  };
-  if (!nft::dump_set(socket, options.family, options.table, nft::kOutsidePortsSet,
-                     [](const auto&) {})) {
-    for (const Protocol protocol : kProtocols) add(protocol);
-    for (const Vip& vip : vips) nft::write_outside_port(out, socket, options, vip);
-  } else if (!present.udp) {
-    add(Protocol::udp);  // another program may have deleted the hook
-  }
-  const nft::OptionalRules needed = nft::rules_needed_by(options, vips);
-  nft::write_optional_rules(out, socket, options,
-                            {present.outside || needed.outside, present.udp || needed.udp});
-}
-
-/// Returns the needed change. A table that must be replaced is left to the programmer, because it
-/// may still serve VIPs that this process does not know yet.
-Result<nft::TableChange> NftDriver::repair_rules(netlink::Socket& socket, Family family) {
-  const auto structure = [&](netlink::Writer& out) {
-    nft::ElementReader elements;
-    for (const Protocol protocol : kProtocols) {
-      const std::string map = nft::classes_name(protocol);
-      (void)nft::dump_set(socket, family, config_.table, map,
-                          [&](const auto& message) { elements.read(message, family, map); });
-    }
-    nft::write_schema(out, socket, schema_of(family));
-    redeclare_optional_rules(out, socket, schema_of(family));
-    if (nft::has_counting_rules(socket, schema_of(family))) {
-      nft::write_counting_rules(out, socket, schema_of(family));
-    }
-    std::set<SizeClass> written;
-    for (const SizeClass& size_class : elements.classes()) {
-      const bool first = !nft::has_affinity(written, family, size_class.protocol);
-      nft::write_class(out, socket, schema_of(family), size_class, first);
-      written.insert(size_class);
-    }
-  };
-  return nft::reconcile_table(
-      socket,
-      {.name = config_.table, .family = family, .structure = structure, .has_other_writers = true},
-      config_.check_only ? nft::TableChange::none : nft::TableChange::rules);
-}
-
 bool has_all_classes(const KernelState& state) {
   return std::ranges::all_of(state.vips, [&state](const auto& entry) {
     const auto& [vip, applied] = entry;
@@ -429,7 +375,7 @@ Result<KernelState> NftDriver::read() {
   std::size_t repaired = 0;
   bool needs_replacement = false;
   for (const Family family : kFamilies) {
-    const auto change = repair_rules(*worker_nft_, family);
+    const auto change = nft::repair_rules(*worker_nft_, schema_of(family), config_.check_only);
     if (!change) return abandon_response(change.error());
     needs_replacement = needs_replacement || *change == nft::TableChange::table;
     if (*change == nft::TableChange::elements || *change == nft::TableChange::rules) ++repaired;

@@ -1,0 +1,70 @@
+#include "lb/io/nft/rule_repair.hpp"
+
+#include <set>
+#include <string>
+
+#include "lb/core/kinds.hpp"
+#include "lb/io/nft/address_vips.hpp"
+#include "lb/io/nft/counted_vips.hpp"
+#include "lb/io/nft/elements.hpp"
+
+namespace muster::lb::nft {
+namespace {
+
+/// Appends the optional rules that the kernel's table has or needs. A table of release 0.4.0 has
+/// no set of outside ports, and the transaction that creates the set must also fill it.
+void redeclare_optional_rules(netlink::Writer& out, netlink::Socket& socket,
+                              const SchemaOptions& options) {
+  const auto read = read_optional_rules(socket, options);
+  const auto present = read ? *read : OptionalRules{.outside = true, .udp = true};
+  std::set<Vip> vips;
+  const auto add = [&](Protocol protocol) {
+    for (const Set set : {Set::vips, Set::refused}) {
+      (void)dump_set(socket, options.family, options.table, set_name(set, protocol),
+                     [&](const auto& dump) { read_vips(dump, options.family, protocol, vips); });
+    }
+  };
+  if (!dump_set(socket, options.family, options.table, kOutsidePortsSet, [](const auto&) {})) {
+    for (const Protocol protocol : kProtocols) add(protocol);
+    for (const Vip& vip : vips) write_outside_port(out, socket, options, vip);
+  } else if (!present.udp) {
+    add(Protocol::udp);  // another program may have deleted the hook
+  }
+  const OptionalRules needed = rules_needed_by(options, vips);
+  write_optional_rules(out, socket, options,
+                       {present.outside || needed.outside, present.udp || needed.udp});
+}
+
+void redeclare_table(netlink::Writer& out, netlink::Socket& socket, const SchemaOptions& options) {
+  const Family family = options.family;
+  ElementReader elements;
+  for (const Protocol protocol : kProtocols) {
+    const std::string map = classes_name(protocol);
+    (void)dump_set(socket, family, options.table, map,
+                   [&](const auto& message) { elements.read(message, family, map); });
+  }
+  write_schema(out, socket, options);
+  redeclare_optional_rules(out, socket, options);
+  if (has_counting_rules(socket, options)) write_counting_rules(out, socket, options);
+  std::set<SizeClass> written;
+  for (const SizeClass& size_class : elements.classes()) {
+    const bool first = !has_affinity(written, family, size_class.protocol);
+    write_class(out, socket, options, size_class, first);
+    written.insert(size_class);
+  }
+}
+
+}  // namespace
+
+Result<TableChange> repair_rules(netlink::Socket& socket, const SchemaOptions& options,
+                                 bool check_only) {
+  const auto structure = [&](netlink::Writer& out) { redeclare_table(out, socket, options); };
+  return reconcile_table(socket,
+                         {.name = options.table,
+                          .family = options.family,
+                          .structure = structure,
+                          .has_other_writers = true},
+                         check_only ? TableChange::none : TableChange::rules);
+}
+
+}  // namespace muster::lb::nft
