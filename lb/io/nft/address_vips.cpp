@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <utility>
 #include <variant>
 
 #include "lb/core/probe_vip.hpp"
@@ -86,11 +87,26 @@ Result<OptionalRules> read_optional_rules(netlink::Socket& socket, const SchemaO
         each_element(message, [&found](netlink::Bytes) { found.outside = true; });
       });
   if (!ports && ports.error().value() != ENOENT) return ports.error();
-  const auto hook =
-      muster::nft::read_objects(socket, nf_family(options.family), NFT_MSG_GETCHAIN, options.table,
-                                kUdpResponseHook, [&found](const auto&) { found.udp = true; });
-  if (!hook) return hook.error();
+  for (const auto& [chain, exists] :
+       {std::pair{kUdpResponseHook, &found.udp}, std::pair{kMasqueradeHook, &found.masquerade}}) {
+    const auto read =
+        read_objects(socket, nf_family(options.family), NFT_MSG_GETCHAIN, options.table, chain,
+                     [flag = exists](const auto&) { *flag = true; });
+    if (!read) return read.error();
+  }
   return found;
+}
+
+Result<void> write_missing_rules(netlink::Writer& out, netlink::Socket& socket,
+                                 const SchemaOptions& options, const OptionalRules& needed) {
+  if (!needed.outside && !needed.udp && !needed.masquerade) return {};
+  const auto present = read_optional_rules(socket, options);
+  if (!present) return present.error();
+  write_optional_rules(out, socket, options,
+                       {.outside = needed.outside && !present->outside,
+                        .udp = needed.udp && !present->udp,
+                        .masquerade = needed.masquerade && !present->masquerade});
+  return {};
 }
 
 bool has_outside_ports(netlink::Socket& socket, const SchemaOptions& options,

@@ -36,6 +36,9 @@ void write_outside_port(netlink::Writer& out, netlink::Socket& socket, const Sch
 OptionalRules rules_needed_by(const SchemaOptions& options, const std::set<Vip>& vips);
 /// Returns the optional rules that the kernel's table is meant to have.
 Result<OptionalRules> read_optional_rules(netlink::Socket& socket, const SchemaOptions& options);
+/// Appends the `needed` rules that the kernel's table does not have yet.
+Result<void> write_missing_rules(netlink::Writer& out, netlink::Socket& socket,
+                                 const SchemaOptions& options, const OptionalRules& needed);
 /// Returns true if kOutsidePortsSet contains the port of each of `vips` that is outside the VIP
 /// range.
 bool has_outside_ports(netlink::Socket& socket, const SchemaOptions& options,

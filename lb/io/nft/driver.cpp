@@ -168,7 +168,8 @@ nft::SchemaOptions NftDriver::schema_of(Family family) const {
           .family = family,
           .range = range(family),
           .syn_failover = syn_failover_,
-          .events = events_};
+          .events = events_,
+          .is_masquerade_hook_optional = source_ == nullptr};
 }
 
 Result<void> NftDriver::commit(netlink::Writer& out) {
@@ -186,7 +187,8 @@ Result<void> NftDriver::probe(bool syn_failover) {
     netlink::Writer out;
     nft::begin_batch(out, nft_->next_sequence());
     nft::write_schema(out, *nft_, options);
-    nft::write_optional_rules(out, *nft_, options, {.outside = true, .udp = true});
+    nft::write_optional_rules(out, *nft_, options,
+                              {.outside = true, .udp = true, .masquerade = true});
     nft::write_class(out, *nft_, options, {family, Protocol::tcp, {Policy::random, 2}}, false);
     nft::write_class(out, *nft_, options, {family, Protocol::udp, {Policy::round_robin, 2}}, false);
     nft::write_class(out, *nft_, options,
@@ -513,23 +515,25 @@ Result<void> NftDriver::apply_atomically(const Transaction& transaction) {
   return apply_after(*drops, transaction);
 }
 
-/// Appends the outside ports and the missing optional rules for the transaction's VIPs.
+/// Appends the outside ports and the missing optional rules that the transaction needs.
 Result<void> NftDriver::add_optional_rules(netlink::Writer& out, const Transaction& transaction) {
   std::set<Vip> vips;
+  std::set<Family> hairpins;
   for (const Command& command : transaction.commands) {
+    if (const auto* put = std::get_if<PutHairpin>(&command)) hairpins.insert(put->address.family());
     if (const auto* put = std::get_if<PutSelector>(&command)) vips.insert(put->vip);
     if (const auto* put = std::get_if<PutRefusal>(&command)) vips.insert(put->vip);
   }
   for (const Family family : kFamilies) {
     const nft::SchemaOptions options = schema_of(family);
     for (const Vip& vip : vips) nft::write_outside_port(out, *nft_, options, vip);
-    const nft::OptionalRules needed = nft::rules_needed_by(options, vips);
-    if (!needed.outside && !needed.udp) continue;
-    const auto present =
-        transaction.reset ? nft::OptionalRules{} : nft::read_optional_rules(*nft_, options);
-    if (!present) return present.error();
-    nft::write_optional_rules(out, *nft_, options,
-                              {needed.outside && !present->outside, needed.udp && !present->udp});
+    nft::OptionalRules needed = nft::rules_needed_by(options, vips);
+    needed.masquerade = hairpins.contains(family);
+    if (transaction.reset) {
+      nft::write_optional_rules(out, *nft_, options, needed);
+    } else if (const auto done = nft::write_missing_rules(out, *nft_, options, needed); !done) {
+      return done;
+    }
   }
   return {};
 }
@@ -617,7 +621,11 @@ Result<std::size_t> NftDriver::publish_routes(const RouteSources& sources) {
   monitor_->watch_routes(std::move(watched));
   tally.add(routes::put(*routes_, routes::kNft, wanted));
   for (const Family family : kFamilies) {
-    tally.add(nft::publish_bridges(*nft_, *routes_, family, config_.table, {}, source_ != nullptr));
+    const auto add_hook = [&](netlink::Writer& out) {
+      return nft::write_missing_rules(out, *nft_, schema_of(family), {.masquerade = true});
+    };
+    tally.add(nft::publish_bridges(*nft_, *routes_, family, config_.table, {}, source_ != nullptr,
+                                   add_hook));
   }
   return tally.result();
 }

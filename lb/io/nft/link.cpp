@@ -38,8 +38,10 @@ Result<void> commit_unnoticed(netlink::Socket& socket, netlink::Writer& out, Mon
   return done;
 }
 
-Result<std::size_t> publish_bridges(netlink::Socket& nft, netlink::Socket& routes, Family family,
-                                    std::string_view table, std::string_view ids, bool elsewhere) {
+Result<std::size_t> publish_bridges(
+    netlink::Socket& nft, netlink::Socket& routes, Family family, std::string_view table,
+    std::string_view ids, bool elsewhere,
+    const std::function<Result<void>(netlink::Writer&)>& write_rules) {
   std::vector<std::uint32_t> wanted;
   if (elsewhere || !bridges_call_us(family)) {
     auto found = routes::bridges(routes);
@@ -61,6 +63,9 @@ Result<std::size_t> publish_bridges(netlink::Socket& nft, netlink::Socket& route
   if (added.empty() && removed.empty()) return std::size_t{0};
   netlink::Writer out;
   begin_batch(out, nft.next_sequence());
+  if (write_rules && !added.empty()) {
+    if (const auto written = write_rules(out); !written) return written.error();
+  }
   write_bridges(out, nft, table, family, ids, added, removed);
   const auto done = commit(nft, out);
   if (!done) return done.error();

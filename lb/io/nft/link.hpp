@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string_view>
 
 #include "base/io/netlink.hpp"
@@ -41,8 +42,11 @@ inline constexpr std::size_t kNoticedCommands = 200;
 ///
 /// br_netfilter's settings are those of the calling thread's namespace. `elsewhere`: the sockets
 /// are another's, where it is taken to be off.
-Result<std::size_t> publish_bridges(netlink::Socket& nft, netlink::Socket& routes, Family family,
-                                    std::string_view table, std::string_view ids = {},
-                                    bool elsewhere = false);
+///
+/// `write_rules` can extend a transaction that adds bridges.
+Result<std::size_t> publish_bridges(
+    netlink::Socket& nft, netlink::Socket& routes, Family family, std::string_view table,
+    std::string_view ids = {}, bool elsewhere = false,
+    const std::function<Result<void>(netlink::Writer&)>& write_rules = {});
 
 }  // namespace muster::lb::nft

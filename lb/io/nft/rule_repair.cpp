@@ -2,6 +2,7 @@
 
 #include <set>
 #include <string>
+#include <string_view>
 
 #include "lb/core/kinds.hpp"
 #include "lb/io/nft/address_vips.hpp"
@@ -11,12 +12,21 @@
 namespace muster::lb::nft {
 namespace {
 
+bool has_elements(netlink::Socket& socket, const SchemaOptions& options, std::string_view set) {
+  bool found = false;
+  (void)dump_set(socket, options.family, options.table, set, [&found](const auto& message) {
+    each_element(message, [&found](netlink::Bytes) { found = true; });
+  });
+  return found;
+}
+
 /// Appends the optional rules that the kernel's table has or needs. A table of release 0.4.0 has
 /// no set of outside ports, and the transaction that creates the set must also fill it.
 void redeclare_optional_rules(netlink::Writer& out, netlink::Socket& socket,
                               const SchemaOptions& options) {
   const auto read = read_optional_rules(socket, options);
-  const auto present = read ? *read : OptionalRules{.outside = true, .udp = true};
+  const auto present =
+      read ? *read : OptionalRules{.outside = true, .udp = true, .masquerade = true};
   std::set<Vip> vips;
   const auto add = [&](Protocol protocol) {
     for (const Set set : {Set::vips, Set::refused}) {
@@ -31,8 +41,12 @@ void redeclare_optional_rules(netlink::Writer& out, netlink::Socket& socket,
     add(Protocol::udp);  // another program may have deleted the hook
   }
   const OptionalRules needed = rules_needed_by(options, vips);
-  write_optional_rules(out, socket, options,
-                       {present.outside || needed.outside, present.udp || needed.udp});
+  write_optional_rules(
+      out, socket, options,
+      {.outside = present.outside || needed.outside,
+       .udp = present.udp || needed.udp,
+       .masquerade = present.masquerade || has_elements(socket, options, kHairpinSet) ||
+                     has_elements(socket, options, kBridgesSet)});
 }
 
 void redeclare_table(netlink::Writer& out, netlink::Socket& socket, const SchemaOptions& options) {

@@ -65,7 +65,8 @@ class SchemaWriter : private FlowWriter {
     dnat_hook("prerouting", NF_INET_PRE_ROUTING);
     dnat_hook("output", NF_INET_LOCAL_OUT);
     if (options_.syn_failover) reject_local_udp("output");  // without timeouts it would pin flows
-    masquerade_chain();
+    masquerade_chains();
+    if (!options_.is_masquerade_hook_optional) masquerade_hook();
     udp_response_chains({[this] { match_balanced_udp(); }, [this] { match_draining_udp(); }});
     guard_chains();
     if (options_.syn_failover) retry_chain();
@@ -76,6 +77,7 @@ class SchemaWriter : private FlowWriter {
   void write(const OptionalRules& rules) {
     if (rules.udp) udp_response_hooks(kUdpRequestPriority);
     if (rules.outside) outside_rules();
+    if (rules.masquerade && options_.is_masquerade_hook_optional) masquerade_hook();
   }
 
  private:
@@ -193,7 +195,7 @@ class SchemaWriter : private FlowWriter {
 
   /// Only the packets of containers need masquerading. They have an input interface, unless
   /// br_netfilter passes them from one port of a bridge to another.
-  void masquerade_chain() {
+  void masquerade_chains() {
     chain("from_container");
     rule("from_container", [this] {
       load_source(kReg);
@@ -218,8 +220,11 @@ class SchemaWriter : private FlowWriter {
     constexpr std::array<std::uint8_t, 16> kBridgeKind{'b', 'r', 'i', 'd', 'g', 'e'};
     check_if(NFT_META_IIF, NFT_CMP_NEQ, octets_of(std::uint32_t{0}));
     check_if(NFT_META_OIFKIND, NFT_CMP_EQ, kBridgeKind);
-    hook("postrouting", NF_INET_POST_ROUTING, "nat", kMasqueradePriority);
-    rule("postrouting", [this] {
+  }
+
+  void masquerade_hook() {
+    hook(kMasqueradeHook, NF_INET_POST_ROUTING, "nat", kMasqueradePriority);
+    rule(kMasqueradeHook, [this] {
       match_conntrack(NFT_CT_STATUS, IPS_DST_NAT);
       jump(NFT_GOTO, "translated");
     });

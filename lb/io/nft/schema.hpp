@@ -34,6 +34,8 @@ std::string timeouts_name(Protocol protocol);
 std::string affinity_name(Protocol protocol);
 inline constexpr std::string_view kHairpinSet = "hairpin";
 inline constexpr std::string_view kBridgesSet = "bridges";
+/// The base chain that masquerades the flows in these two sets.
+inline constexpr std::string_view kMasqueradeHook = "postrouting";
 /// The ports of VIPs outside the range. A port stays until the table is replaced.
 inline constexpr std::string_view kOutsidePortsSet = "outside_ports";
 
@@ -54,6 +56,8 @@ struct SchemaOptions {
   std::optional<Prefix> range;
   bool syn_failover = true;
   bool events = true;  // with SYN failover: the kernel can tell of connections that end
+  /// False in container namespaces. Their nodes have containers, so nearly all need the hook.
+  bool is_masquerade_hook_optional = true;
   friend bool operator==(const SchemaOptions&, const SchemaOptions&) = default;
 };
 
@@ -70,8 +74,9 @@ void write_schema(netlink::Writer& out, netlink::Socket& socket, const SchemaOpt
 /// The rules that cost each packet of the host, and that only some VIPs need. A table gets each
 /// group with the first such VIP, and keeps it.
 struct OptionalRules {
-  bool outside = false;  // for VIPs outside the range
-  bool udp = false;      // the hooks that correct the source of UDP responses
+  bool outside = false;     // for VIPs outside the range
+  bool udp = false;         // the hooks that correct the source of UDP responses
+  bool masquerade = false;  // kMasqueradeHook, for the first element of `hairpin` or `bridges`
 };
 void write_optional_rules(netlink::Writer& out, netlink::Socket& socket,
                           const SchemaOptions& options, const OptionalRules& rules);
