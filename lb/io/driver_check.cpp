@@ -9,6 +9,7 @@
 #include "lb/io/driver_choice.hpp"
 #include "lb/io/ipvs/messages.hpp"
 #include "lb/io/kernel/routes.hpp"
+#include "lb/io/kernel/unanswered.hpp"
 
 namespace muster::lb {
 namespace {
@@ -154,7 +155,9 @@ std::vector<PreflightResult> check_driver(std::string_view name, const DriverCon
   if (!opened->ejection_missing.empty()) {
     findings.push_back({Level::advice,
                         "outlier detection is unavailable: " + opened->ejection_missing,
-                        "use a kernel that has this feature"});
+                        opened->guard == "iptables" && are_conntrack_events_off()
+                            ? "run `sysctl -w net.netfilter.nf_conntrack_events=1`"
+                            : "use a kernel that has this feature"});
   }
   if (opened->driver == "ipvs") {
     check_ipvs_schedulers(config, findings);

@@ -175,6 +175,23 @@ TEST_CASE("a node without a usable source address reports an error") {
   CHECK(node.status().last_error.empty());
 }
 
+TEST_CASE("disabled conntrack events are reported only by the guard that needs them") {
+  MUSTER_NEEDS_NETNS();
+  const Topology net;
+  for (const bool enabled : {true, false}) {
+    net.node.sysctl("net/netfilter/nf_conntrack_events", enabled ? "1" : "0");
+    const auto opened = net.node.run([] {
+      return new_driver()->open({.range_v4 = Prefix::parse("11.0.0.0/8"),
+                                 .range_v6 = {},
+                                 .guard = guard_name(),
+                                 .bpf_cgroup = bpf_cgroup(),
+                                 .check_only = true});
+    });
+    REQUIRE(opened.has_value());
+    CHECK(opened->ejection_missing.empty() == (enabled || !on_iptables()));
+  }
+}
+
 TEST_CASE("unresponsive backends are detected even if conntrack events are disabled") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("enabling conntrack events requires nf_tables");

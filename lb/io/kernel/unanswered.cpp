@@ -11,6 +11,7 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 
+#include "base/io/sysctl.hpp"
 #include "lb/io/kernel/conntrack.hpp"
 
 namespace muster::lb {
@@ -82,6 +83,10 @@ std::vector<Unanswered> UnansweredWatch::drain() {
     }
   }
   return all;
+}
+
+bool are_conntrack_events_off() {
+  return read_sysctl("/proc/sys/net/netfilter/nf_conntrack_events") == 0U;
 }
 
 }  // namespace muster::lb

@@ -38,4 +38,8 @@ class UnansweredWatch {
   netlink::Socket socket_;
 };
 
+/// Returns true if net.netfilter.nf_conntrack_events is 0 in the calling thread's namespace. The
+/// kernel then reports only the flows for which a rule requests events.
+bool are_conntrack_events_off();
+
 }  // namespace muster::lb

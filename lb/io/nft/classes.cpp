@@ -112,7 +112,9 @@ class ClassWriter : private FlowWriter {
     set_priority();
     if (!options_.syn_failover) return;
     set_timeout(timeouts_name(protocol));
-    if (protocol == Protocol::tcp && options_.events) tell_events();
+    if (protocol != Protocol::tcp || !options_.events) return;
+    if (options_.minimal_events) return set_event_mask(1U << IPCT_DESTROY);
+    tell_events();
   }
 
   void class_rules(const Selector& selector, Protocol protocol) {

@@ -77,7 +77,7 @@ class NftDriver final : public Driver {
     vip_count_ = state.vips.size();
     untouched_ = state.is_confirmed;
   }
-  bool untouched() override { return untouched_; }
+  bool untouched() override { return untouched_ && minimal_events_ == allows_minimal_events(); }
   Result<void> apply(const Transaction& transaction) override;
   Result<std::size_t> publish_routes(const RouteSources& sources) override;
   bool routes_outdated() const override { return routes_outdated_; }
@@ -108,6 +108,10 @@ class NftDriver final : public Driver {
 
  private:
   nft::SchemaOptions schema_of(Family family) const;
+  /// The setting is per namespace, and the daemon can read only its own.
+  bool allows_minimal_events() const {
+    return syn_failover_ && events_ && !source_ && are_conntrack_events_off();
+  }
   Result<void> commit(netlink::Writer& out);
   Result<void> commit_commands(netlink::Writer& out, std::span<const Command> commands);
   Result<void> add_optional_rules(netlink::Writer& out, const Transaction& transaction);
@@ -136,6 +140,7 @@ class NftDriver final : public Driver {
   DriverConfig config_;
   bool syn_failover_ = true;
   bool events_ = true;
+  std::atomic<bool> minimal_events_ = false;  // each read() updates it
   std::set<SizeClass> classes_;
   CountedVips counted_vips_;
   std::optional<netlink::Socket> nft_;
@@ -169,6 +174,7 @@ nft::SchemaOptions NftDriver::schema_of(Family family) const {
           .range = range(family),
           .syn_failover = syn_failover_,
           .events = events_,
+          .minimal_events = minimal_events_,
           .is_masquerade_hook_optional = source_ == nullptr};
 }
 
@@ -245,6 +251,7 @@ Result<Capabilities> NftDriver::open(const DriverConfig& config) {
     if (error == ETIMEDOUT || error == EPROTONOSUPPORT) return Errc::no_nftables;
     return Errc::missing_feature;
   }
+  minimal_events_ = allows_minimal_events();
   auto worker = netlink::open_from(source_.get(), NETLINK_NETFILTER);
   if (!worker) return worker.error();
   worker_nft_.emplace(std::move(*worker));
@@ -373,6 +380,7 @@ Result<KernelState> NftDriver::read() {
   // Another program may have changed the sets `used_*` or their rules.
   counted_.time = TimePoint::min();
   udp_listings_.clear();
+  minimal_events_ = allows_minimal_events();
   const TimePoint start = Clock::now();
   std::size_t repaired = 0;
   bool needs_replacement = false;

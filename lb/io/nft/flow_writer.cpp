@@ -30,6 +30,17 @@ void FlowWriter::load_reply_source(std::uint32_t to) {
   field(NFT_CT_PROTO_SRC, to + address_size() / 4);
 }
 
+void FlowWriter::set_event_mask(std::uint32_t events) {
+  expression("immediate", [&] {
+    out_.u32_be(NFTA_IMMEDIATE_DREG, kReg);
+    data(NFTA_IMMEDIATE_DATA, events);
+  });
+  expression("ct", [this] {
+    out_.u32_be(NFTA_CT_KEY, NFT_CT_EVENTMASK);
+    out_.u32_be(NFTA_CT_SREG, kReg);
+  });
+}
+
 void FlowWriter::load_original_client(Protocol protocol) {
   match_protocol(protocol);
   original(v4_ ? NFT_CT_SRC_IP : NFT_CT_SRC_IP6, kReg);

@@ -68,10 +68,8 @@ void redeclare_table(netlink::Writer& out, netlink::Socket& socket, const Schema
   }
 }
 
-}  // namespace
-
-Result<TableChange> repair_rules(netlink::Socket& socket, const SchemaOptions& options,
-                                 bool check_only) {
+Result<TableChange> reconcile(netlink::Socket& socket, const SchemaOptions& options,
+                              bool check_only) {
   const auto structure = [&](netlink::Writer& out) { redeclare_table(out, socket, options); };
   return reconcile_table(socket,
                          {.name = options.table,
@@ -79,6 +77,22 @@ Result<TableChange> repair_rules(netlink::Socket& socket, const SchemaOptions& o
                           .structure = structure,
                           .has_other_writers = true},
                          check_only ? TableChange::none : TableChange::rules);
+}
+
+}  // namespace
+
+Result<TableChange> repair_rules(netlink::Socket& socket, const SchemaOptions& options,
+                                 bool check_only) {
+  SchemaOptions installed = options;
+  installed.minimal_events = false;
+  const auto read =
+      read_objects(socket, nf_family(options.family), NFT_MSG_GETCHAIN, options.table,
+                   kFirstResponseChain, [&](const auto&) { installed.minimal_events = true; });
+  if (!read) return read.error();
+  const auto repair = reconcile(socket, installed, check_only);
+  if (!repair || *repair == TableChange::table || installed == options || check_only) return repair;
+  const auto update = reconcile(socket, options, false);
+  return update && *update != TableChange::table ? repair : update;
 }
 
 }  // namespace muster::lb::nft

@@ -70,6 +70,7 @@ class SchemaWriter : private FlowWriter {
     udp_response_chains({[this] { match_balanced_udp(); }, [this] { match_draining_udp(); }});
     guard_chains();
     if (options_.syn_failover) retry_chain();
+    if (options_.minimal_events) first_response_chain();
     filter_hook("guard_prerouting", NF_INET_PRE_ROUTING);
     filter_hook("guard_output", NF_INET_LOCAL_OUT);
   }
@@ -278,14 +279,29 @@ class SchemaWriter : private FlowWriter {
     }
     if (!options_.syn_failover) return;
     rule(name, [this] {
-      match_reset();
+      options_.minimal_events ? match_syn_or_reset() : match_reset();
       match_answer_to_first();
-      jump(NFT_GOTO, "retry");
+      jump(NFT_GOTO, options_.minimal_events ? kFirstResponseChain : "retry");
     });
     rule(name, [this] {
       match_unreachable();
       match_answer_to_first();
       jump(NFT_GOTO, "retry");
+    });
+  }
+
+  /// Outlier detection needs only unanswered flows, so a SYN-ACK cancels the flow's event. Flows
+  /// that other programs have translated keep their events.
+  void first_response_chain() {
+    chain(kFirstResponseChain);
+    rule(kFirstResponseChain, [this] {
+      match_reset();
+      jump(NFT_GOTO, "retry");
+    });
+    rule(kFirstResponseChain, [this] {
+      load_original_service(Protocol::tcp);
+      must_be_in(set_name(Set::used, Protocol::tcp));
+      set_event_mask(0);
     });
   }
 
@@ -339,13 +355,16 @@ class SchemaWriter : private FlowWriter {
   }
 
   /// tcp flags & (syn | rst) == rst
-  void match_reset() {
+  void match_reset() { match_syn_and_reset_flags(NFT_CMP_EQ, {0, 0x04, 0, 0}); }
+  /// tcp flags & (syn | rst) != 0
+  void match_syn_or_reset() { match_syn_and_reset_flags(NFT_CMP_NEQ, {}); }
+
+  void match_syn_and_reset_flags(std::uint32_t operation, const std::array<std::uint8_t, 4>& word) {
     constexpr std::uint32_t kFlagsWordOffset = 12;
     constexpr std::array<std::uint8_t, 4> kSynAndReset{0, 0x06, 0, 0};
-    constexpr std::array<std::uint8_t, 4> kReset{0, 0x04, 0, 0};
     payload(NFT_PAYLOAD_TRANSPORT_HEADER, kFlagsWordOffset, 4, kReg);
     mask(kSynAndReset);
-    compare(NFT_CMP_EQ, kReset);
+    compare(operation, word);
     match_protocol(Protocol::tcp);
   }
 

@@ -36,6 +36,8 @@ inline constexpr std::string_view kHairpinSet = "hairpin";
 inline constexpr std::string_view kBridgesSet = "bridges";
 /// The base chain that masquerades the flows in these two sets.
 inline constexpr std::string_view kMasqueradeHook = "postrouting";
+/// This chain exists only with SchemaOptions::minimal_events.
+inline constexpr std::string_view kFirstResponseChain = "first_response";
 /// The ports of VIPs outside the range. A port stays until the table is replaced.
 inline constexpr std::string_view kOutsidePortsSet = "outside_ports";
 
@@ -56,6 +58,10 @@ struct SchemaOptions {
   std::optional<Prefix> range;
   bool syn_failover = true;
   bool events = true;  // with SYN failover: the kernel can tell of connections that end
+  /// With `events`: the kernel reports only the end of unanswered flows. This would hide VIP flows
+  /// from other subscribers, so it requires net.netfilter.nf_conntrack_events = 0. The table's
+  /// comment does not depend on it, so a change rewrites the rules in place.
+  bool minimal_events = false;
   /// False in container namespaces. Their nodes have containers, so nearly all need the hook.
   bool is_masquerade_hook_optional = true;
   friend bool operator==(const SchemaOptions&, const SchemaOptions&) = default;

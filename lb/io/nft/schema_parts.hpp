@@ -34,6 +34,8 @@ class FlowWriter : protected VipTableWriter {
   void match_balanced_udp();
   /// Matches a datagram of an open flow to a VIP that refuses new flows.
   void match_draining_udp();
+  /// Selects the conntrack events of this flow. Each bit of `events` stands for an IPCT_* number.
+  void set_event_mask(std::uint32_t events);
   /// Rules at the end of the chain `output` that refuse what udp could not be balanced.
   void reject_local_udp(std::string_view output);
   void reject_local_udp_outside_range(std::string_view output);
