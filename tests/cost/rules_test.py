@@ -15,7 +15,8 @@ from testkit.budgets import check_budget
 from testkit.cluster import Cluster, app
 from testkit.netns import Namespace
 
-CONFIG = '[lb]\ndriver = "nft"\n[network]\n[policy]\nmode = "enforce"\n'
+LB_CONFIG = '[lb]\ndriver = "nft"\n'
+NETWORK_CONFIG = '[network]\n[policy]\nmode = "enforce"\n'
 PACKETS = {"first": "tcp flags & (syn | ack) == syn", "established": "tcp flags & psh == psh"}
 CLIENT_PORTS = range(20000, 21000)  # below the ephemeral range and the tasks' ports, so that no other connection uses them
 REFERENCE_TABLE = "reference"
@@ -36,7 +37,8 @@ def overlay_app(name, instances, **labels):
             "container": {"type": "MESOS", "portMappings": [{"containerPort": 80, "labels": {"VIP_0": f"/{name}:80"}}]}}
 
 
-APPS = [app("/host-client", 2), app("/host-server", 1), overlay_app("container-client", 2), overlay_app("container-server", 1, MUSTER_ALLOW="container-client")]
+HOST_APPS = [app("/host-client", 2), app("/host-server", 1)]
+CONTAINER_APPS = [overlay_app("container-client", 2), overlay_app("container-server", 1, MUSTER_ALLOW="container-client")]
 
 
 def nft_objects(node, command, kind):
@@ -102,10 +104,10 @@ def find_paths(cluster, kind):
             for name, destination in (("VIP", vip["address"]), ("address", vip["backend"][0]["endpoint"]))}
 
 
-@pytest.fixture(scope="module")
-def paths():
-    with Cluster(APPS, nodes=2, config=CONFIG) as cluster:
-        found = find_paths(cluster, "host") | find_paths(cluster, "container")
+@contextlib.contextmanager
+def counted_paths(apps, config, *kinds):
+    with Cluster(apps, nodes=2, config=config) as cluster:
+        found = {name: path for kind in kinds for name, path in find_paths(cluster, kind).items()}
         wait_until(lambda: all(map(request_succeeds, found.values())), "every path carries a request")
         with cluster.daemon_killed(1, 2):
             insert_counters(found["host to VIP"].client_node)
@@ -113,8 +115,25 @@ def paths():
             yield found
 
 
-@pytest.mark.parametrize("name", ["host to address", "host to VIP", "container to address", "container to VIP"])
-def test_rule_evaluations_match_the_budget(paths, name):
-    for side, counts in wait_until(lambda: count_rules(paths[name]), "a request succeeds without retransmission").items():
+@pytest.fixture(scope="module")
+def paths():
+    with counted_paths(HOST_APPS + CONTAINER_APPS, LB_CONFIG + NETWORK_CONFIG, "host", "container") as found:
+        yield found
+
+
+def check_budgets(name, path):
+    for side, counts in wait_until(lambda: count_rules(path), "a request succeeds without retransmission").items():
         for packet, count in counts.items():
             check_budget("rules", f"{name}, {packet} packet, {side}'s node", count)
+
+
+@pytest.mark.parametrize("name", ["host to address", "host to VIP", "container to address", "container to VIP"])
+def test_rule_evaluations_match_the_budget(paths, name):
+    check_budgets(name, paths[name])
+
+
+def test_rule_evaluations_without_containers_match_the_budget():
+    """These nodes need no masquerading hook."""
+    with counted_paths(HOST_APPS, LB_CONFIG, "host") as found:
+        for name, path in found.items():
+            check_budgets(f"no containers, {name}", path)

@@ -154,8 +154,8 @@ TEST_CASE("optional rules: answered flows cause no event while nf_conntrack_even
     set_conntrack_events(net.node, family, enabled);
     CHECK(reports_end_of_connection(net, net.client, family.endpoint()) == enabled);
     if (!on_bpf()) CHECK(reports_end_of_connection(net, net.node, family.endpoint()) == enabled);
-    const std::string listing = net.node.shell("nft -s list ruleset");
-    CHECK(Netns{}.shell("nft -f - <<'END'\n" + listing + "END\nnft -s list ruleset") == listing);
+    const std::string listing = net.node.shell("nft -s -t list ruleset");
+    CHECK(Netns{}.shell("nft -f - <<'END'\n" + listing + "END\nnft -s -t list ruleset") == listing);
   }
   check_no_repairs(node);
 }

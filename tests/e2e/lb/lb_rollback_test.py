@@ -8,7 +8,7 @@ import threading
 import pytest
 
 from testkit import MUSTER, mesos, require_programs, sh
-from testkit.releases import RELEASES, releases_since
+from testkit.releases import LAST_RELEASE, RELEASES, releases_since
 from testkit.single_node import SERVER_A, single_node
 from testkit.skips import require_release
 
@@ -88,3 +88,35 @@ def test_connections_survive_an_upgrade_and_a_rollback(directory, release):
         with new_connections():
             run_until_programmed(MUSTER, BACKENDS)
             run_until_programmed(released, released_slots)
+
+
+@pytest.mark.parametrize("release", [LAST_RELEASE])
+@pytest.mark.parametrize("conntrack_events", [0, 1])
+def test_optional_rules_need_no_repair_after_a_rollback_or_an_upgrade(directory, release, conntrack_events):
+    """A new table has no masquerading hook, and its rules depend on the sysctl. Release 0.8.0 knows neither."""
+    released = require_release(release) / "muster"
+    require_programs("nft")
+    tasks = [mesos.task(f"app{number}.0", [mesos.port(31000, "%s:%d" % vip)]) for number, vip in enumerate((LARGE_VIP, SMALL_VIP))]
+    state = mesos.state([mesos.agent(SERVER_A)], tasks, hostname=SERVER_A)
+    with single_node(directory) as node, mesos.StubMaster(state), echo_server(), contextlib.ExitStack() as stack:
+        sh(f"sysctl -qw net.netfilter.nf_conntrack_events={conntrack_events}")
+        connections, table_handles = [], set()
+
+        def list_table_after_running(program):
+            node.command[0] = str(program)
+            node.start('lb.driver = "nft"\n')
+            node.wait_for_reconciliation()
+            node.wait_until(lambda: node.get("/v1/status")["lb"]["vips"] == 2 and sh("ip route show proto 109"), "both VIPs are programmed")
+            connections.append(stack.enter_context(socket.create_connection(SMALL_VIP, timeout=60)))
+            assert all(map(echoes, connections))
+            assert node.metric("muster_lb_reconcile_repairs_total") == node.metric("muster_lb_foreign_changes_total") == 0
+            node.stop()
+            listing = sh("nft --handle list table ip muster")
+            table_handles.add(listing.splitlines()[0])
+            return listing
+
+        assert "chain postrouting" not in list_table_after_running(MUSTER)
+        with new_connections():
+            list_table_after_running(released)
+            assert ("chain first_response" in list_table_after_running(MUSTER)) == (conntrack_events == 0)
+        assert len(table_handles) == 1
