@@ -1508,7 +1508,7 @@ components:
         reason:
           description: Cause of masquerading.
           type: string
-          enum: [disabled, cannot_relay, task_node_cannot_relay, ipv6, static_vip, outside_vip_range, canary, too_many_addresses, too_many_nodes]
+          enum: [disabled, cannot_relay, task_node_cannot_relay, ipv6, static_vip, outside_vip_range, canary, too_many_addresses, too_many_nodes, pending]
         message:
           description: The cause and its fix.
           type: string

@@ -106,6 +106,7 @@ foreach(case docker docker-ipv6 docker-legacy docker-network firewalld firewalld
     COMMAND firewalls/firewalls_test.py ${muster} ${PROJECT_SOURCE_DIR}/build/firewalls ${case})
 endforeach()
 muster_pytest("docker: names, VIPs and the overlay on two nodes" docker/docker_test.py SELECT "native and not long" LABELS docker TIMEOUT 600)
+muster_pytest("docker: direct return reaches a bridge container" docker/docker_return_test.py LABELS docker)
 muster_pytest("docker: restarts under load, and problems" docker/docker_test.py SELECT "native and long" LABELS long TIMEOUT 900)
 foreach(selection trixie sid upgrade)
   muster_pytest("docker: newer engines (${selection})" docker/docker_test.py SELECT ${selection} LABELS long TIMEOUT 1200)

@@ -29,6 +29,8 @@ constexpr Duration kRelayHostInterval{5'000};
 constexpr Duration kRelayRetryInterval{1'000};
 /// The pause after a run, in which further changes are batched.
 constexpr Duration kRelayBatchTime{10};
+/// The pause grows, so that planning uses one part in this many of the control thread.
+constexpr int kRelayCostFactor = 20;
 
 }  // namespace
 
@@ -45,10 +47,10 @@ void DirectReturnModule::take_over_kernel() {
   if (!lb_.is_running()) return;
   const bool is_enabled = runtime_.config.lb.direct_return;
   if (is_enabled && lb_.balancer()->status().driver == "ipvs") {
-    error_ =
+    obstacle_.cause =
         "it needs the driver nft or bpf, which this kernel does not support; upgrade the kernel";
   }
-  if (!is_enabled || !error_.empty()) {
+  if (!is_enabled || !obstacle_.cause.empty()) {
     const auto removed = lb::relay::remove_from_kernel();
     if (!removed) {
       spdlog::warn("lb: cannot remove the kernel state of direct return: {}",
@@ -60,12 +62,15 @@ void DirectReturnModule::take_over_kernel() {
   }
   auto relay = lb::relay::Relay::open();
   if (!relay) {
-    error_ = "cannot open a netlink socket: " + relay.error().message();
+    obstacle_.cause = "cannot open a netlink socket: " + relay.error().message();
     return;
   }
   relay_.emplace(std::move(*relay));
   if (const auto inherited = relay_->adopt()) {
     planner_.adopt(inherited->services, inherited->nodes, Clock::now());
+    std::map<Vip, lb::ReturnMode> modes;
+    for (const Vip& vip : inherited->direct) modes.try_emplace(vip);
+    lb_.running_balancer()->set_return_modes(std::move(modes));
     is_inherited_ = true;
     gossip_.set_can_relay(true);
   }
@@ -74,7 +79,7 @@ void DirectReturnModule::take_over_kernel() {
 void DirectReturnModule::start(TaskGroup& tasks) {
   if (!relay_) return;
   auto watch = nft::TableWatch::open({nft::kReturnTable}, {relay_->table_port()});
-  if (!watch) return set_error("cannot watch nftables: " + watch.error().message());
+  if (!watch) return set_obstacle({"cannot watch nftables: " + watch.error().message()});
   thread_.emplace("relay");
   lb_.running_balancer()->on_settled([this] { wake(); });
   tasks.spawn(run());
@@ -149,39 +154,42 @@ std::optional<lb::relay::RelaySpec> DirectReturnModule::make_spec() {
   for (const ContainerNetwork& network : config.networks.all)
     spec.containers.push_back(network.subnet);
   spec.plan = planner_.plan(balancer.table(), balancer.applied(),
-                            {*self_, error_.empty(), can_relay_}, Clock::now());
+                            {*self_, obstacle_.cause.empty(), can_relay_}, Clock::now());
   return spec;
 }
 
-void DirectReturnModule::set_error(std::string error) {
-  gossip_.set_can_relay(error.empty());
-  if (error == error_) return;
-  error_ = std::move(error);
+void DirectReturnModule::set_obstacle(lb::relay::Obstacle obstacle) {
+  gossip_.set_can_relay(obstacle.cause.empty());
+  if (obstacle == obstacle_) return;
+  obstacle_ = std::move(obstacle);
   is_due_ = true;  // the modes depend on it
-  if (error_.empty()) {
+  if (obstacle_.cause.empty()) {
     spdlog::info("lb: this node can relay for direct return again");
   } else {
-    spdlog::warn("lb: this node cannot relay for direct return: {}", error_);
+    spdlog::warn("lb: this node cannot relay for direct return: {}", obstacle_.cause);
   }
 }
 
 asio::awaitable<void> DirectReturnModule::reconcile() {
+  const TimePoint start = Clock::now();
   const std::optional<lb::relay::RelaySpec> spec = make_spec();
+  batch_time_ = std::chrono::ceil<Duration>(kRelayCostFactor * (Clock::now() - start));
   if (!spec) {
     due_at_ = TimePoint::max();
-    set_error("it has no IPv4 address; set node.address");
+    set_obstacle({"it has no IPv4 address; set node.address"});
     co_return;
   }
   auto modes = planner_.modes();
   const lb::relay::Recheck recheck = std::exchange(recheck_, {});
   if (spec != applied_ || recheck.host || recheck.tables || recheck.firewall ||
       Clock::now() >= due_at_) {
-    auto running = on_worker<std::string>(
+    auto running = on_worker<lb::relay::Obstacle>(
         *thread_, [&] { return relay_->reconcile(*spec, recheck, Clock::now()); });
-    std::string error = co_await std::move(running);
+    lb::relay::Obstacle found = co_await std::move(running);
     applied_ = spec;
-    due_at_ = error.empty() ? relay_->next_due() : Clock::now() + kRelayRetryInterval;
-    set_error(std::move(error));
+    const bool must_retry = !found.cause.empty() && !found.is_inbound_only;
+    due_at_ = must_retry ? Clock::now() + kRelayRetryInterval : relay_->next_due();
+    set_obstacle(std::move(found));
   }
   lb_.running_balancer()->set_return_modes(std::move(modes));
 }
@@ -195,7 +203,7 @@ asio::awaitable<void> DirectReturnModule::run() {
       auto reconciling = reconcile();
       co_await std::move(reconciling);
     }
-    batch.expires_after(kRelayBatchTime);
+    batch.expires_after(std::clamp(batch_time_, kRelayBatchTime, kRelayRetryInterval));
     co_await batch.async_wait(asio::use_awaitable);
     if (is_due_) continue;
     pause_.expires_at(is_ready ? due_at_ : TimePoint::max());  // poll() repeats the start
@@ -211,6 +219,7 @@ asio::awaitable<void> DirectReturnModule::watch_tables(nft::TableWatch watch) {
     const nft::TableWatch::Changes changes = watch.drain();
     if (changes.firewall || changes.lost) has_firewall_changed_ = true;
     if (!changes.foreign && !changes.lost) continue;
+    if (applied_ && obstacle().empty()) (void)lb::relay::hold_packets_if_flushed(applied_->plan);
     recheck_.tables = true;
     wake();
   }
@@ -218,13 +227,15 @@ asio::awaitable<void> DirectReturnModule::watch_tables(nft::TableWatch watch) {
 
 std::string DirectReturnModule::obstacle() const {
   if (!runtime_.config.lb.direct_return) return {};
-  if (!error_.empty()) return "it cannot relay for direct return: " + error_;
+  // A firewall change on all nodes must not withdraw the range, because masquerading still works.
+  if (!obstacle_.cause.empty() && !obstacle_.is_inbound_only)
+    return "it cannot relay for direct return: " + obstacle_.cause;
   return applied_ || is_inherited_ ? "" : "the rules of direct return are not installed yet";
 }
 
 void DirectReturnModule::check_health(HealthReport& report) {
-  check_direct_return(error_, report);
-  if (thread_ && !applied_ && error_.empty())
+  check_direct_return(obstacle_.cause, report);
+  if (thread_ && !applied_ && obstacle_.cause.empty())
     report.pending.emplace_back("the rules of direct return are not installed yet");
 }
 

@@ -43,7 +43,7 @@ class DirectReturnModule final : public Module {
   void read_members();
   /// Returns nothing if this node has no IPv4 address.
   std::optional<lb::relay::RelaySpec> make_spec();
-  void set_error(std::string error);
+  void set_obstacle(lb::relay::Obstacle obstacle);
   void wake();
   asio::awaitable<void> reconcile();
   asio::awaitable<void> run();
@@ -69,7 +69,8 @@ class DirectReturnModule final : public Module {
   bool has_firewall_changed_ = false;  // since the last poll()
   TimePoint due_at_{};                 // even without a change
   bool is_inherited_ = false;          // the kernel relays for the previous run
-  std::string error_;                  // why this node cannot relay
+  lb::relay::Obstacle obstacle_;
+  Duration batch_time_{};  // the pause after the last run
 };
 
 /// `error` says why this node cannot relay, or is empty.

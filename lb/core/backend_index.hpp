@@ -100,6 +100,8 @@ class BackendIndex {
   using LabeledOffer = std::pair<VipLabel, Offer>;
 
   bool is_local(const Placement& placement) const;
+  /// `label` has no policy.
+  bool has_had_direct_return(const VipLabel& label, const Task& task);
   PlacementEntry* find_or_add(const PlacementQuery& query);
   void release(PlacementEntry* entry);
   /// Sorted by label. The offers hold no references to their placements yet.

@@ -8,9 +8,9 @@
 namespace muster::lb {
 
 std::string_view to_string(MasqueradeReason reason) noexcept {
-  constexpr std::array<std::string_view, 9> kNames{
-      "disabled",          "cannot_relay", "task_node_cannot_relay", "ipv6",          "static_vip",
-      "outside_vip_range", "canary",       "too_many_addresses",     "too_many_nodes"};
+  constexpr std::array<std::string_view, 10> kNames{
+      "disabled",          "cannot_relay", "task_node_cannot_relay", "ipv6",           "static_vip",
+      "outside_vip_range", "canary",       "too_many_addresses",     "too_many_nodes", "pending"};
   return kNames[static_cast<std::size_t>(reason)];
 }
 
@@ -39,6 +39,8 @@ std::string explain(const ReturnMode& mode) {
     case MasqueradeReason::too_many_nodes:
       return "the tasks of this address run on more than " + std::to_string(kMaxReturnNodes) +
              " nodes; place them on fewer";
+    case MasqueradeReason::pending:
+      return "this node is still installing the rules";
   }
   return {};
 }

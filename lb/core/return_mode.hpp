@@ -20,6 +20,7 @@ enum class MasqueradeReason : std::uint8_t {
   canary,
   too_many_addresses,
   too_many_nodes,
+  pending,
 };
 std::string_view to_string(MasqueradeReason reason) noexcept;
 

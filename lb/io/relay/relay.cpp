@@ -9,6 +9,8 @@
 #include "base/io/firewall/ruleset.hpp"
 #include "base/io/nft/owned_table.hpp"
 #include "base/io/nft/table_names.hpp"
+#include "base/io/nft/table_writer.hpp"
+#include "base/io/nft/tables.hpp"
 #include "base/io/rtnetlink.hpp"
 #include "base/io/sysctl.hpp"
 
@@ -82,9 +84,10 @@ Result<Relay> Relay::open() {
 
 std::optional<Relay::Inherited> Relay::adopt() {
   auto nodes = tunnel_.adopt();
-  auto services = tables_.read_services();
-  if (!nodes || !services) return std::nullopt;
-  return Inherited{*std::move(services), *std::move(nodes)};
+  auto services = tables_.read_services(kServiceSet);
+  auto direct = tables_.read_services(kDirectSets.front());
+  if (!nodes || !services || !direct) return std::nullopt;
+  return Inherited{*std::move(services), *std::move(direct), *std::move(nodes)};
 }
 
 /// Sets `host_`, whose first uplink has the tunnel's address, and `mtu_`.
@@ -136,18 +139,33 @@ std::string Relay::apply(const RelaySpec& spec, Recheck recheck, TimePoint now) 
   return {};
 }
 
-std::string Relay::reconcile(const RelaySpec& spec, Recheck recheck, TimePoint now) {
+Obstacle Relay::reconcile(const RelaySpec& spec, Recheck recheck, TimePoint now) {
   recheck.host = recheck.host || !host_ || host_->self != spec.self;
   if (recheck.host) {
     if (std::string error = inspect_host(spec); !error.empty()) {
       host_.reset();
-      return error;
+      return {std::move(error)};
     }
   }
-  if (std::string error = apply(spec, recheck, now); !error.empty()) return error;
+  if (std::string error = apply(spec, recheck, now); !error.empty()) return {std::move(error)};
   if (recheck.firewall || !firewall_obstacle_)
     firewall_obstacle_ = find_firewall_obstacle(spec, host_->uplinks.front());
-  return *firewall_obstacle_;
+  return {*firewall_obstacle_, !firewall_obstacle_->empty()};
+}
+
+Result<void> hold_packets_if_flushed(const ReturnPlan& plan) {
+  auto socket = netlink::Socket::open(NETLINK_NETFILTER);
+  if (!socket) return socket.error();
+  const auto table = muster::nft::read_table(*socket, Family::v4, muster::nft::kReturnTable);
+  if (!table) return table.error();
+  if (table->there) return {};
+  std::vector<IpAddress> addresses;
+  addresses.reserve(plan.rankings.size());
+  for (const auto& entry : plan.rankings) addresses.push_back(entry.first);
+  netlink::Writer out;
+  muster::nft::begin_batch(out, socket->next_sequence());
+  write_holding_table(out, *socket, addresses);
+  return muster::nft::commit(*socket, out);
 }
 
 /// The device goes first, so that its port is never open without the source filter.

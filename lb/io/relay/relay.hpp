@@ -32,6 +32,15 @@ struct Recheck {
   bool firewall = false;
 };
 
+/// Why a node cannot relay.
+struct Obstacle {
+  std::string cause = {};  // empty if there is none
+  /// Other nodes cannot send to this one, but it can send to them, and so still work as an entry
+  /// node.
+  bool is_inbound_only = false;
+  friend bool operator==(const Obstacle&, const Obstacle&) = default;
+};
+
 /// Reconciles the kernel's part of direct return: the tunnel and the nftables tables. Both keep
 /// working while no daemon runs.
 ///
@@ -43,13 +52,13 @@ class Relay {
 
   struct Inherited {
     std::set<Vip> services;
+    std::set<Vip> direct;
     std::set<IpAddress> nodes;
   };
   /// Returns what a previous run relays, or nothing unless it has left the device and the table.
   std::optional<Inherited> adopt();
 
-  /// Returns why this node cannot relay, or an empty string.
-  std::string reconcile(const RelaySpec& spec, Recheck recheck, TimePoint now);
+  Obstacle reconcile(const RelaySpec& spec, Recheck recheck, TimePoint now);
   /// Returns when reconcile() has work to do even without a change.
   TimePoint next_due() const { return tables_.next_due(); }
 
@@ -68,6 +77,13 @@ class Relay {
   std::uint32_t mtu_ = 0;
   std::optional<std::string> firewall_obstacle_;  // nothing until the first check
 };
+
+/// If the table is missing, as after a flush, installs one that drops the tunnel's packets, and for
+/// a few seconds the unknown TCP segments to the addresses of `plan`. The load balancer would
+/// otherwise send those to a backend, which resets them. Relay::reconcile() replaces the table.
+///
+/// This is fast enough for the control thread. Errors are the kernel's.
+Result<void> hold_packets_if_flushed(const ReturnPlan& plan);
 
 /// Removes the device and the tables. Returns a description of each removed object.
 Result<std::vector<std::string>> remove_from_kernel();

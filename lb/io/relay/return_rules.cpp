@@ -42,6 +42,7 @@ constexpr const char* kAddressSet = "addresses";
 constexpr const char* kWaitingSet = "waiting";
 constexpr const char* kComment = "muster direct return, schema 1";
 
+constexpr std::uint32_t kFlagsOffset = 13;
 constexpr std::uint8_t kFin = 0x01;
 constexpr std::uint8_t kSyn = 0x02;
 constexpr std::uint8_t kRst = 0x04;
@@ -393,7 +394,6 @@ class ReturnTable : private vxlan::SourceFilterWriter {
   }
 
   void match_tcp_flags(std::uint8_t bits, std::uint8_t value) {
-    constexpr std::uint32_t kFlagsOffset = 13;
     match_protocol(Protocol::tcp);
     payload(NFT_PAYLOAD_TRANSPORT_HEADER, kFlagsOffset, 1, kReg);
     mask({&bits, 1});
@@ -403,6 +403,40 @@ class ReturnTable : private vxlan::SourceFilterWriter {
   void match_invalid() { match_conntrack(NFT_CT_STATE, NF_CT_STATE_INVALID_BIT); }
 
   const RuleSettings& settings_;
+};
+
+/// Its names differ from those of ReturnTable, in case another thread has just restored that.
+class HoldingTable : private nftables::MatchWriter {
+ public:
+  HoldingTable(netlink::Writer& out, netlink::Socket& socket)
+      : MatchWriter{out, socket, kReturnTable, Family::v4} {}
+
+  void write(const std::vector<IpAddress>& addresses) {
+    constexpr std::uint64_t kHoldMilliseconds = 10'000;  // ends the hold if the repair fails
+    table("muster direct return, during a repair");
+    dynamic_set("held", {.key_type = kTypeIpv4, .key_size = 4}, kHoldMilliseconds,
+                kMaxDirectServices);
+    std::vector<nftables::Element> elements;
+    elements.reserve(addresses.size());
+    for (const IpAddress& address : addresses)
+      elements.push_back({nftables::Fields{}.address(address), std::nullopt});
+    nftables::write_elements(out_, socket_, {kReturnTable, Family::v4, "held"}, false, elements);
+    hook("hold", NF_INET_PRE_ROUTING, "filter", kRelayPriority);
+    rule("hold", [this] {
+      match_name(NFT_META_IIFNAME, kReturnDevice);
+      end(NF_DROP);
+    });
+    rule("hold", [this] {
+      match_protocol(Protocol::tcp);
+      payload(NFT_PAYLOAD_TRANSPORT_HEADER, kFlagsOffset, 1, kReg);
+      mask({&kAck, 1});
+      compare(NFT_CMP_EQ, {&kAck, 1});
+      match_new();
+      load_destination(kReg);
+      must_be_in("held");
+      end(NF_DROP);
+    });
+  }
 };
 
 class Ipv6Table : private nftables::MatchWriter {
@@ -436,6 +470,11 @@ nftables::Fields service_key(const Vip& vip) {
 void write_return_table(netlink::Writer& out, netlink::Socket& socket,
                         const RuleSettings& settings) {
   ReturnTable{out, socket, settings}.write();
+}
+
+void write_holding_table(netlink::Writer& out, netlink::Socket& socket,
+                         const std::vector<IpAddress>& addresses) {
+  HoldingTable{out, socket}.write(addresses);
 }
 
 void write_ipv6_table(netlink::Writer& out, netlink::Socket& socket) {

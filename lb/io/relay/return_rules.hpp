@@ -48,6 +48,9 @@ muster::nft::Fields service_key(const Vip& vip);
 /// Appends the IPv4 table, with the elements that follow from `settings`.
 void write_return_table(netlink::Writer& out, netlink::Socket& socket,
                         const RuleSettings& settings);
+/// Appends the table of hold_packets_if_flushed().
+void write_holding_table(netlink::Writer& out, netlink::Socket& socket,
+                         const std::vector<IpAddress>& addresses);
 /// Appends the IPv6 table, which drops all IPv6 packets from the tunnel.
 void write_ipv6_table(netlink::Writer& out, netlink::Socket& socket);
 

@@ -51,7 +51,7 @@ std::optional<Vip> parse_service(netlink::Bytes key) {
 
 }  // namespace
 
-std::optional<std::set<Vip>> ReturnTables::read_services() {
+std::optional<std::set<Vip>> ReturnTables::read_services(const char* set) {
   const auto table = nftables::read_table(socket_, Family::v4, nftables::kReturnTable);
   if (!table || !table->there) return std::nullopt;
   std::set<Vip> services;
@@ -60,7 +60,7 @@ std::optional<std::set<Vip>> ReturnTables::read_services() {
       services.insert(*vip);
   };
   const auto done =
-      nftables::dump_set(socket_, Family::v4, nftables::kReturnTable, kServiceSet,
+      nftables::dump_set(socket_, Family::v4, nftables::kReturnTable, set,
                          [&add](const auto& message) { nftables::each_element(message, add); });
   return done ? std::optional{std::move(services)} : std::nullopt;
 }
@@ -160,9 +160,9 @@ Result<void> ReturnTables::replace_elements(const char* set, const std::set<Vip>
 Result<void> ReturnTables::reconcile(const Wanted& wanted, const NextHopMap& next_hops, bool verify,
                                      TimePoint now) {
   BucketsByAddress changed = rank_changed(wanted, next_hops);
-  const bool has_new_ranking = !changed.empty();
   const bool is_updated = !verify && applied_ && applied_->settings == wanted.settings &&
                           update_elements(wanted, changed);
+  const bool has_new_ranking = !changed.empty() || !is_updated;
   const bool must_renew = !is_updated || applied_->plan.direct != wanted.plan.direct ||
                           (!wanted.plan.direct.empty() && now >= renewed_at_ + kRenewalInterval);
   applied_.reset();

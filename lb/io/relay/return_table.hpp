@@ -31,8 +31,8 @@ class ReturnTables {
 
   explicit ReturnTables(netlink::Socket socket) : socket_{std::move(socket)} {}
 
-  /// Returns the services in the kernel, or nothing if it has no table.
-  std::optional<std::set<Vip>> read_services();
+  /// Returns the services in one of the sets, or nothing if the kernel has no table.
+  std::optional<std::set<Vip>> read_services(const char* set);
 
   /// `next_hops` has all other nodes of the plan, and a node's entry never changes. With `verify`,
   /// compares everything with the kernel.

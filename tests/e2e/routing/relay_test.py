@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import json
+import re
 import socket
 import struct
 import subprocess
@@ -14,7 +15,7 @@ from testkit.mesos import labels
 from testkit.outside import CLIENTS, DIRECT_RETURN, MASQUERADING, OVERLAY_CONFIG, Site, filter_rules
 from testkit.outside_traffic import Clients
 from testkit.packets import udp_packet, vxlan_payload
-from testkit.policy import task_document
+from testkit.policy import ALLOWED, REFUSED, Task, connect_tcp, policy_labels, task_document
 from testkit.skips import require_release
 from testkit.routing import CLIENT
 
@@ -38,20 +39,27 @@ class App:
     """Tasks with the option, which end with the test."""
 
     def __init__(self, site):
-        self.site, self.name, self.tasks = site, f"app{next(NUMBERS)}", []
+        self.site, self.name, self.tasks, self.hosts = site, f"app{next(NUMBERS)}", [], {}
 
     def launch(self, *numbers, policy="direct_return", network="host"):
-        self.tasks += [self.site.launch(self.site.nodes[number - 1], self.name, policy, network) for number in numbers]
+        for node in (self.site.nodes[number - 1] for number in numbers):
+            self.tasks.append(self.site.launch(node, self.name, policy, network))
+            self.hosts[self.tasks[-1]] = node
         return self.settle()
 
-    def launch_udp(self, number, port):
-        """Reports a task on the host network. The test provides its socket."""
+    def discovery(self, port, protocol="tcp"):
+        declared = {"number": port, "name": "service", "protocol": protocol,
+                    "labels": {"labels": labels({"VIP_0": f"/{self.name}:80", "VIP_0_POLICY": "direct_return"})}}
+        return {"discovery": {"visibility": "FRAMEWORK", "ports": {"ports": [declared]}}}
+
+    def report(self, number, port, protocol="udp"):
+        """Reports a task on the host network. Nothing listens on its port, unless the test does."""
         node, task_id = self.site.nodes[number - 1], f"{self.name}.{port}"
         task = task_document(task_id, number, [node.address], {})
         del task["container"]
-        declared = {"number": port, "name": "dns", "protocol": "udp", "labels": {"labels": labels({"VIP_0": f"/{self.name}:80", "VIP_0_POLICY": "direct_return"})}}
-        self.site.master.start_task(task | {"discovery": {"visibility": "FRAMEWORK", "ports": {"ports": [declared]}}})
+        self.site.master.start_task(task | self.discovery(port, protocol))
         self.tasks.append(task_id)
+        self.hosts[task_id] = node
         return self.settle()
 
     def end(self, task):
@@ -76,10 +84,25 @@ class App:
         for node in nodes or self.site.nodes:
             wait_until(lambda: self.mode(node) == mode, f"node {node.number} has the mode {mode}", detail=lambda: self.site.vip(node, self.name))  # noqa: B023
 
+    def wait_for_kernels(self):
+        """The API shows a task before the rankings contain it."""
+        suffix = self.address.replace(".", "_")
+        hosts = {self.hosts[task] for task in self.tasks}
+
+        def is_ranked(node):
+            first = set(re.findall(r"169\.254\.\d+\.\d+", node.run("nft", "list", "map", "ip", "muster_return", f"first_{suffix}").stdout))
+            sets = ("direct_b", "served") if node in hosts else ("direct_b",)
+            return len(first) == len(hosts - {node}) and all(f"{self.address} " in node.run("nft", "list", "set", "ip", "muster_return", name).stdout for name in sets)
+
+        for node in self.site.nodes:
+            wait_until(lambda: is_ranked(node), f"node {node.number} ranks all tasks")  # noqa: B023
+
     @contextlib.contextmanager
     def clients(self, mode="direct", nodes=()):
         """Yields 30 open connections."""
         self.wait_for_mode(mode, nodes)
+        if mode == "direct":
+            self.wait_for_kernels()
         with Clients(self.site.client, self.address) as clients:
             clients.open(24, 6)
             yield clients
@@ -157,8 +180,8 @@ def test_vip_without_the_option_still_masquerades(site, app):
 def test_udp_reaches_the_task_with_the_clients_address(site, app):
     with site.nodes[2].open_socket(socket.SOCK_DGRAM, timeout=30) as server, site.client.open_socket(socket.SOCK_DGRAM, timeout=30) as client:
         server.bind(("", 5300))
-        client.connect((app.launch_udp(3, 5300), 80))
-        app.wait_for_mode("direct")
+        client.connect((app.report(3, 5300), 80))
+        app.wait_for_kernels()
         for size in (10, 1472, 4000):  # the second fills a packet, and the third is fragmented
             client.send(bytes(size))
             request, source = server.recvfrom(9000)
@@ -171,8 +194,8 @@ def test_tunnel_accepts_only_nodes_and_only_these_vips(site, app):
     entry, node = site.nodes[0], site.nodes[2]
     with node.open_socket(socket.SOCK_DGRAM, timeout=30) as server:
         server.bind(("", 5301))
-        address = app.launch_udp(3, 5301)
-        app.wait_for_mode("direct")
+        address = app.report(3, 5301)
+        app.wait_for_kernels()
 
         def send(sender, source, destination, port, text):
             payload = vxlan_payload(node.address, udp_packet(source, destination, port, text))
@@ -194,7 +217,7 @@ def test_local_containers_never_enter_the_tunnel(site, app):
     entry = site.nodes[0]
     with reconfigured(site, entry, DIRECT_RETURN.replace(CLIENTS, "0.0.0.0/0")):
         address = app.launch(3)
-        app.wait_for_mode("direct")
+        app.wait_for_kernels()
         before = sent_packets(entry)
         for host in (entry, site.add_bridge_container(entry, 31200)[0], site.add_container(entry, "10.128.")):
             assert new_sources(host, address, 3) == {entry.address}
@@ -227,7 +250,7 @@ def test_vip_without_a_usable_task_refuses_immediately(site, app):
 
 def test_sender_whose_connection_no_node_knows_is_reset(site, app):
     app.launch(3, 4)
-    app.wait_for_mode("direct")
+    app.wait_for_kernels()
     with Clients(site.client, app.address) as clients:
         clients.open(10, 0)
         for node in site.nodes[2:]:
@@ -236,7 +259,7 @@ def test_sender_whose_connection_no_node_knows_is_reset(site, app):
 
 
 def test_different_views_reset_no_live_connection(site, app):
-    """A paused node passes nothing to the new node, twice. The second time must not count as the end of the first."""
+    """A node's view lacks the connections' node, twice. The wait of the first time must not count for the second."""
     paused = site.nodes[2]
     app.launch(4)
     with app.clients() as clients:
@@ -276,9 +299,14 @@ def test_restart_keeps_the_device_the_table_and_the_mode(site, app):
 def test_damage_is_repaired(site, app, damage):
     app.launch(3)
     with app.clients() as clients:
-        for node in (site.nodes[0], site.nodes[2]):
-            node.sh(damage)
+        site.nodes[0].sh(damage)
         assert clients.broken() == []
+        site.nodes[2].sh(damage)
+        if "ruleset" not in damage:  # without any NAT rule, a task's segments leave untranslated, and the client resets them
+            assert clients.broken() == []
+        wait_until(lambda: site.client.connects(app.address, 80), "new connections work")
+        app.wait_for_kernels()
+        assert new_sources(site.client, app.address) == {CLIENT}
 
 
 def test_saved_ruleset_loads_without_the_device(site, app):
@@ -342,10 +370,69 @@ def test_firewall_that_drops_the_port_causes_masquerading_until_it_is_opened(sit
     with filter_rules(node, "input", f"policy drop\nudp dport != {PORT} accept\nmeta l4proto != udp accept"):
         app.wait_for_mode("task_node_cannot_relay", [site.nodes[0]])
         assert new_sources(site.client, app.address) == {site.nodes[0].address}
+        wait_until(lambda: "direct_return" in problem_kinds(node), "the problem is reported")
+        assert node.api.metric('muster_bgp_vips_offered{family="ipv4"}') == 1
         with reconfigured(site, node, DIRECT_RETURN + "forward_accept = true\n"):
             app.wait_for_mode("direct")
             assert new_sources(site.client, app.address) == {CLIENT}
     app.wait_for_mode("direct")
+
+
+def test_forward_accept_lets_relayed_clients_reach_a_container(site, app):
+    node = site.nodes[2]
+    with filter_rules(node, "forward", "policy drop"), reconfigured(site, node, DIRECT_RETURN + "forward_accept = true\n"):
+        app.launch(3, network="bridge")
+        with app.clients() as clients:
+            assert clients.sources() == {CLIENT}
+
+
+def test_refusing_task_is_ejected_and_its_share_is_passed_on(site, app):
+    node = site.nodes[2]
+    app.launch(4)
+    app.report(3, 5302, "tcp")
+    with app.clients() as clients:
+        assert set(clients.tasks()) == {app.tasks[0]}
+        assert app.address not in node.sh("nft list set ip muster_return served")
+        assert new_sources(site.client, app.address) == {CLIENT}
+
+
+def test_static_vip_with_the_option_masquerades(site):
+    entry, node = site.nodes[0], site.nodes[2]
+    site.route_through(entry)
+    site.servers.serve(node, 5400, "static")
+    site.configure(entry, config=f'[[vip]]\nname = "db:80"\nbackends = ["{node.address}:5400"]\npolicy = "direct_return"\n')
+    entry.reload()
+    try:
+        address = site.wait_for_backends("db", 1)
+        wait_until(lambda: site.vip(entry, "db")["direct_return"]["reason"] == "static_vip", "the reason is reported")
+        assert new_sources(site.client, address) == {entry.address}
+    finally:
+        site.configure(entry)
+        entry.reload()
+
+
+def test_network_policy_applies_to_the_clients_address():
+    """The entry node's address is allowed, so masquerading without a check would let the client in."""
+    with Site(2, DIRECT_RETURN, OVERLAY_CONFIG + '[policy]\nmode = "enforce"\n') as site:
+        site.start()
+        entry, node = site.nodes
+        site.route_through(entry)
+        node.wait_for_subnet("10.128.")
+        for name, allow, expected in (("open", CLIENTS, ALLOWED), ("closed", "@nodes, 198.51.100.0/24", REFUSED)):
+            app, task = App(site), Task(node, f"{name}.1", policy_labels(name, allow))
+            with contextlib.ExitStack() as stack:
+                stack.callback(task.remove)
+                task.serve(80)
+                task.call("ADD")
+                site.master.start_task(task_document(task.task_id, node.number, [task.address], task.labels) | app.discovery(80))
+                app.tasks.append(task.task_id)
+                app.hosts[task.task_id] = node
+                app.settle()
+                app.wait_for_kernels()
+                before = sent_packets(entry)
+                assert [connect_tcp(site.client, app.address, 80) for _ in range(10)] == [expected] * 10
+                assert sent_packets(entry) >= before + 10
+                assert connect_tcp(entry, app.address, 80) == (REFUSED if expected == ALLOWED else ALLOWED)
 
 
 def test_strict_conntrack_keeps_connections(site, app):
@@ -384,4 +471,26 @@ def test_rollback_of_a_node_breaks_no_vip(site, app):
             with Clients(site.client, app.address) as later:
                 later.open(30, 0)
                 assert set(later.tasks()) == set(app.tasks)
+            assert problem_kinds(node) == set()
     app.wait_for_mode("direct")
+
+
+def test_rollback_to_an_older_publisher_changes_nothing_for_known_tasks():
+    with Site(3, DIRECT_RETURN) as site:
+        older, entry, node = site.nodes
+        for follower in (entry, node):
+            follower.config_path.write_text(follower.config_path.read_text().replace("[mesos]\n", '[mesos]\nobserver = "no"\n'))
+        site.start()
+        site.route_through(entry)
+        app = App(site)
+        app.launch(3, 3, 3)
+        with app.clients() as clients:
+            site.configure(older, MASQUERADING)
+            site.restart(older, muster=require_release("0.8.0") / "muster")
+            app.launch(3)  # only the older publisher can report this task
+            assert app.mode(entry) == "direct"
+            assert new_sources(site.client, app.address) == {CLIENT}
+            site.restart(entry)
+            app.wait_for_mode(None, [entry])
+            wait_until(lambda: new_sources(site.client, app.address) == {entry.address}, "new connections are masqueraded")
+            assert clients.broken() == []

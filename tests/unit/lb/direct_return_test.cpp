@@ -246,20 +246,36 @@ TEST_CASE_FIXTURE(Planning,
 }
 
 TEST_CASE_FIXTURE(Planning, "direct return: relaying outlasts the option until its tasks end") {
-  const Task without = task_on(2, 1, "11.0.0.1", false);
-  SUBCASE("an older publisher drops the option") {
-    apply(added(task_on(2, 1)));
-    apply(changed(task_on(2, 1), without));
-  }
-  SUBCASE("the daemon restarts afterwards") {
+  Task first = task_on(2, 1);
+  SUBCASE("a deployment removes the option") {}
+  SUBCASE("the daemon has restarted since") {
     planner.adopt({vip}, {node_address(2)}, now);
-    apply(added(without));
+    first = task_on(2, 1, "11.0.0.1", false);
   }
+  apply(added(first));
   const ReturnPlan result = apply(added(task_on(3, 2, "11.0.0.1", false)));
   CHECK(result.services == std::set{vip});
   CHECK(result.direct.empty());
   CHECK(planner.modes().empty());
-  CHECK(apply(removed(without)) == ReturnPlan{});
+  CHECK(apply(removed(first)) == ReturnPlan{});
+}
+
+TEST_CASE_FIXTURE(Planning,
+                  "direct return: a task keeps the option that an older publisher omits") {
+  Task with = task_on(2, 1);
+  Task without = task_on(2, 1, "11.0.0.1", false);
+  bool is_kept = true;
+  SUBCASE("a Mesos task") {}
+  SUBCASE("a static backend, whose policy can change") {
+    with.framework_id = without.framework_id = FrameworkId{std::string{kExternalFramework}};
+    is_kept = false;
+  }
+  apply(added(with));
+  apply(changed(with, without));
+  Task healthy = without;
+  healthy.health = Health::healthy;
+  apply(changed(without, healthy));
+  CHECK(planner.modes().contains(vip) == is_kept);
 }
 
 TEST_CASE_FIXTURE(Planning, "direct return: unsupported VIPs have a reason") {
