@@ -1,4 +1,4 @@
-"""What it costs a proxy to start, to apply a change and to do nothing. Each function returns its samples by benchmark name."""
+"""Measures the cost of a proxy's start, of a change and of idling. Each function returns its samples by benchmark name."""
 import time
 from typing import Any
 

@@ -1,8 +1,8 @@
-// Measures what a node's rules cost a TCP connection, on several paths in random order.
+// Measures the cost of a node's rules per TCP connection, on several paths in random order.
 // Usage: flow_load connect|round-trip|end LISTENER-FD TURNS PATH...
 //
 // A PATH is four arguments: the node's network namespace, the client's, an address and a port.
-// Every path must lead to the inherited listening socket. The output has one time per path, in
+// Every path must end at the inherited listening socket. The output has one time per path, in
 // microseconds.
 //
 // One thread owns both ends of each connection. On veth devices, the kernel delivers a packet in
@@ -91,7 +91,7 @@ class Path {
     if (::inet_pton(AF_INET, arguments[2].c_str(), &destination_.sin_addr) != 1) {
       throw std::invalid_argument{arguments[2] + " is not an IPv4 address"};
     }
-    flush_conntrack();  // a connection that meets an old entry would also pay for its deletion
+    flush_conntrack();  // a connection that reuses an old entry would also pay for its deletion
   }
 
   void measure_connects() {

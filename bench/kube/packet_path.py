@@ -1,4 +1,4 @@
-"""What a proxy's rules cost a connection. flow_load.cpp measures all nodes in one thread, in short bursts and in random order."""
+"""Measures the cost of a proxy's rules per connection. flow_load.cpp measures all nodes in one thread, in short bursts and in random order."""
 import dataclasses
 import os
 import socket
