@@ -8,6 +8,7 @@ from results import format_ratio
 MARGIN, LINE_HEIGHT, BAR_HEIGHT = 20, 24, 14
 PEER_X, RATIO_X, BAR_X, BAR_WIDTH = 320, 550, 560, 300
 HEADER_Y = 62
+MAX_DRAWN_RATIO = 4  # a longer bar would make the others too short to compare
 PLOT_LEFT, PLOT_TOP, PLOT_WIDTH, PLOT_HEIGHT = 80, 80, 770, 220
 TICK_SECONDS, TICK_MILLISECONDS = 5, 100
 
@@ -43,8 +44,11 @@ def document(title: str, width: int, height: int, elements: list[str]) -> str:
 
 
 def draw(bars: list[Bar]) -> str:
-    """Returns the SVG document. All bars share one linear scale, on which a line marks the peer's cost."""
-    unit = BAR_WIDTH / max([1.1, *(bar.ratio for bar in bars)])
+    """Returns the SVG document. All bars share one linear scale, on which a line marks the peer's cost.
+
+    A bar beyond the scale ends in an arrow.
+    """
+    unit = BAR_WIDTH / min(MAX_DRAWN_RATIO, max([1.1, *(bar.ratio for bar in bars)]))
     width, height = BAR_X + BAR_WIDTH + MARGIN, HEADER_Y + len(bars) * LINE_HEIGHT + MARGIN
     title, right, parity = ' class="title"', ' text-anchor="end"', BAR_X + unit
     elements = [text(MARGIN, MARGIN + 10, "muster's time divided by the peer's. Shorter is better."),
@@ -53,7 +57,9 @@ def draw(bars: list[Bar]) -> str:
     for line, bar in enumerate(bars, start=1):
         y = HEADER_Y + line * LINE_HEIGHT
         elements += [text(MARGIN, y, bar.work), text(PEER_X, y, bar.peer), text(RATIO_X, y, format_ratio(bar.ratio), right),
-                     f'<rect class="muster" x="{BAR_X}" y="{y - BAR_HEIGHT + 2}" width="{max(1, bar.ratio * unit):.1f}" height="{BAR_HEIGHT}"/>']
+                     f'<rect class="muster" x="{BAR_X}" y="{y - BAR_HEIGHT + 2}" width="{min(BAR_WIDTH, max(1, bar.ratio * unit)):.1f}" height="{BAR_HEIGHT}"/>']
+        if bar.ratio > MAX_DRAWN_RATIO:
+            elements.append(text(BAR_X + BAR_WIDTH + 3, y, "→"))
     elements.append(f'<line class="peer" x1="{parity:.1f}" x2="{parity:.1f}" y1="{HEADER_Y + 6}" y2="{height - MARGIN + 8}" stroke-width="2"/>')
     return document("muster compared with other software", width, height, elements)
 

@@ -119,6 +119,13 @@ def test_report_shows_measured_comparisons_and_missed_targets(tmp_path):
     assert [float(bar.get("width")) / (parity - float(bar.get("x"))) for bar in chart.iter() if bar.get("class") == "muster"] == [0.5, 2]
 
 
+def test_chart_cuts_a_bar_that_would_dwarf_the_others(tmp_path):
+    assert report(tmp_path, [DNS[0], DNS[1] | {"ratio": 30}, MEMORY])[0] == 0
+    chart = xml.etree.ElementTree.parse(tmp_path / "performance.svg")
+    short, cut = (float(bar.get("width")) for bar in chart.iter() if bar.get("class") == "muster")
+    assert cut / short == 8 and [text.text for text in chart.findall("{*}text")][-2:] == ["30", "→"]
+
+
 def test_report_lists_every_miss_and_keeps_its_reason(tmp_path):
     page = report(tmp_path, [*DNS, MEMORY, result("lb.unlisted", "3", "1", 3)])[1]
     assert page.endswith("|---|---|\n| `dns.a-echo` | The kernel. |\n| `lb.unlisted` | Not profiled yet. |\n")
