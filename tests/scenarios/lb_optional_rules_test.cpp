@@ -98,7 +98,7 @@ TEST_CASE("optional rules: the masquerading hook arrives with the first bridge")
   MUSTER_NEEDS_NFT_RULES();
   const Topology net;
   net.node.shell("sysctl -qw net.bridge.bridge-nf-call-iptables=0 2>/dev/null || true");
-  Node node{net.node, with_frequent_reconciliation()};
+  Node node{net.node};  // a frequent reconciliation would add a missing hook
   node.add(Addresses{}.task_on("10.2.0.1:8080"));
   CHECK_FALSE(has_chain(net.node, "ip muster", "postrouting"));
   net.node.shell("ip link add br0 type bridge; ip addr add 172.17.0.1/16 dev br0");
