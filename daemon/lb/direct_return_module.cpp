@@ -116,17 +116,10 @@ void DirectReturnModule::read_members() {
   const gossip::MemberList members = gossip_.advertised_members();
   if (std::exchange(member_list_, members) == members) return;
   const bool had_peer = senders_.size() > 1;
-  const auto& agents = state_.view().agents();
   can_relay_.clear();
   senders_.clear();
   for (const Member& member : *members) {
-    std::vector<IpAddress> addresses;
-    // Mesos and gossip may use different networks.
-    const auto agent = agents.find(AgentId{std::string{member.tag(kAgentKey).value_or("")}});
-    if (agent != agents.end()) addresses = agent->second->addresses;
-    for (const Endpoint& endpoint : member.endpoints) addresses.push_back(endpoint.address);
-    for (const IpAddress& address : addresses) {
-      if (!address.is_v4()) continue;
+    for (const IpAddress& address : tunnel_addresses(member, state_)) {
       senders_.insert(address);
       // A live member has replaced any other at its address.
       if (member.status == MemberStatus::alive || !can_relay_.contains(address)) {
@@ -237,6 +230,19 @@ void DirectReturnModule::check_health(HealthReport& report) {
   check_direct_return(obstacle_.cause, report);
   if (thread_ && !applied_ && obstacle_.cause.empty())
     report.pending.emplace_back("the rules of direct return are not installed yet");
+}
+
+std::vector<IpAddress> tunnel_addresses(const Member& member, const ClusterState& state) {
+  // Mesos and gossip may use different networks.
+  const auto& agents = state.view().agents();
+  const auto agent = agents.find(AgentId{std::string{member.tag(kAgentKey).value_or("")}});
+  std::set<IpAddress> addresses;
+  if (agent != agents.end()) {
+    addresses.insert(agent->second->addresses.begin(), agent->second->addresses.end());
+  }
+  for (const Endpoint& endpoint : member.endpoints) addresses.insert(endpoint.address);
+  std::erase_if(addresses, [](const IpAddress& address) { return !address.is_v4(); });
+  return {addresses.begin(), addresses.end()};
 }
 
 void check_direct_return(const std::string& error, HealthReport& report) {

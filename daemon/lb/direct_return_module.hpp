@@ -5,12 +5,14 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/steady_timer.hpp>
 
 #include "base/io/named_pool.hpp"
 #include "base/io/nft/table_watch.hpp"
+#include "base/member.hpp"
 #include "daemon/runtime.hpp"
 #include "lb/io/relay/relay.hpp"
 
@@ -37,6 +39,8 @@ class DirectReturnModule final : public Module {
 
   /// Returns why outside clients must not enter at this node, or an empty string.
   std::string obstacle() const;
+  /// Returns the local end of the tunnel, once it is selected.
+  const std::optional<IpAddress>& address() const noexcept { return self_; }
 
  private:
   bool may_program() const;
@@ -72,6 +76,9 @@ class DirectReturnModule final : public Module {
   lb::relay::Obstacle obstacle_;
   Duration batch_time_{};  // the pause after the last run
 };
+
+/// Returns the IPv4 addresses that a node may use for its end of the tunnel.
+std::vector<IpAddress> tunnel_addresses(const Member& member, const ClusterState& state);
 
 /// `error` says why this node cannot relay, or is empty.
 void check_direct_return(const std::string& error, HealthReport& report);

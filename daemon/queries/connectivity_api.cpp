@@ -292,8 +292,11 @@ void add_connectivity_route(Router& router, const QueryModule::Dependencies& mod
     queries.add(topic, [&modules, cache = std::make_shared<ProbeCache>()](
                            const std::string& vip, const ClusterQueries::Respond& respond) {
       const auto probe = [&modules, &vip](const ProbeDone& done) {
-        probe_ports(modules.runtime.control(), port_targets(modules, vip),
-                    modules.runtime.config.policy.mode != "off", done);
+        modules.probe_tunnel([&modules, vip, done](const std::string& tunnel) {
+          probe_ports(modules.runtime.control(), port_targets(modules, vip),
+                      modules.runtime.config.policy.mode != "off",
+                      [tunnel, done](const std::string& ports) { done(tunnel + ports); });
+        });
       };
       cache->run(probe, respond);
     });

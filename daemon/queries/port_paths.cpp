@@ -17,7 +17,8 @@ constexpr std::size_t kMaxOwnVipBackends = 32;
 constexpr std::array<std::string_view, 4> kPortKindNames{"agent", "host", "mapped", "container"};
 
 /// One line of a response. The outcome is "open" or "closed" for the node's own ports, "refused" or
-/// "unreachable" for those of other nodes, or "untested".
+/// "unreachable" for those of other nodes, or "untested". With the kind "tunnel", it is "silent",
+/// and `node` is the sender.
 struct PortResult {
   std::string from = {};
   std::string outcome = {};
@@ -168,6 +169,10 @@ std::string encode_port_result(const PortTarget& target, std::optional<ProbeResu
   return line(*result == ProbeResult::refused ? "refused" : "unreachable", error);
 }
 
+std::string encode_silent_tunnel(const std::string& sender, const Endpoint& tunnel) {
+  return "silent tunnel " + sender + ' ' + to_string(tunnel) + " probes do not arrive\n";
+}
+
 PortFindings evaluate_port_results(const std::map<std::string, std::string>& responses) {
   const std::vector<PortResult> results = parse_port_results(responses);
   PortFindings findings;
@@ -182,6 +187,14 @@ PortFindings evaluate_port_results(const std::map<std::string, std::string>& res
     if (result.kind != "container") findings.without_task.erase(result.from);
   }
   for (const PortResult& result : results) {
+    if (result.kind == "tunnel") {
+      findings.blocked.push_back({.from = result.node,
+                                  .what = "tunnel",
+                                  .to = result.endpoint,
+                                  .why = result.error,
+                                  .remedy = "allow UDP from " + result.node + " to " +
+                                            result.endpoint + " (lb.direct_return)"});
+    }
     if (!is_port_blocked(result, open.contains(result.endpoint))) continue;
     findings.blocked.push_back({.from = result.from,
                                 .what = result.kind == "agent" ? "agent" : "task",

@@ -67,6 +67,9 @@ class PortSample {
 std::string encode_port_result(const PortTarget& target, std::optional<ProbeResult> result,
                                const std::string& error);
 
+/// Returns the line for a node whose probes do not arrive at this node's tunnel for direct return.
+std::string encode_silent_tunnel(const std::string& sender, const Endpoint& tunnel);
+
 struct PortFindings {
   std::vector<FailedCheck> blocked = {};    // with remedies
   std::set<std::string> without_task = {};  // nodes on which no probed host port is open

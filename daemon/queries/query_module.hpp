@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <string>
 #include <utility>
 
 #include "api/diagnosis.hpp"
@@ -29,6 +30,8 @@ class QueryModule final : public Module {
     /// Returns the health record of the app with this ID.
     std::function<api::AppHealth(const std::string&)> health;
   };
+  /// Probes the tunnel of direct return, and passes on the lines of encode_silent_tunnel().
+  using TunnelProbe = std::function<void(std::function<void(std::string)>)>;
   struct Dependencies {
     Runtime& runtime;
     const ClusterState& state;
@@ -38,6 +41,7 @@ class QueryModule final : public Module {
     LbModule& lb;
     const DnsModule& dns;
     ServingChecks serving = {};  // see set_serving_checks()
+    TunnelProbe probe_tunnel = [](const auto& done) { done(""); };
   };
 
   explicit QueryModule(const Dependencies& modules) : modules_{modules} {}
@@ -47,6 +51,7 @@ class QueryModule final : public Module {
   /// Adds traffic that conntrack does not show to the service map.
   void add_call_source(LocalCalls::Source source) { calls_.add_source(std::move(source)); }
   void set_serving_checks(ServingChecks checks) { modules_.serving = std::move(checks); }
+  void set_tunnel_probe(TunnelProbe probe) { modules_.probe_tunnel = std::move(probe); }
 
  private:
   Dependencies modules_;

@@ -34,7 +34,8 @@ constexpr std::int32_t kClampPriority = 150;
 constexpr std::uint32_t kBucketSeed = 0x6D75;
 constexpr std::uint32_t kTypeProtocol = 12;  // nft's inet_proto
 constexpr std::uint32_t kMaxDirectServices = 1U << 20;
-constexpr std::uint32_t kMaxOrphans = 65536;  // further clients are not reset
+constexpr std::uint32_t kMaxProbeSenders = 65536;  // far more than a cluster has nodes
+constexpr std::uint32_t kMaxOrphans = 65536;       // further clients are not reset
 /// Longer than TCP's longest pause between retransmissions, which is two minutes.
 constexpr std::uint64_t kOrphanMilliseconds = 180'000;
 
@@ -67,6 +68,7 @@ class ReturnTable : private vxlan::SourceFilterWriter {
     for (const IpAddress& address : settings_.addresses) address_objects(address);
     pass_on();
     keep_or_pass_on();
+    not_to_vip();
     from_tunnel();
     enter();
     from_outside();
@@ -89,6 +91,8 @@ class ReturnTable : private vxlan::SourceFilterWriter {
       dynamic_set(name, service, kDirectLeaseMilliseconds, kMaxDirectServices);
     dynamic_set(kWaitingSet, service_shape(), kOrphanWaitMilliseconds, kMaxOrphans);
     dynamic_set(kOrphanSet, service_shape(), kOrphanMilliseconds, kMaxOrphans);
+    dynamic_set(kProbeSet, {.key_type = kTypeIpv4, .key_size = 4}, kProbeMilliseconds,
+                kMaxProbeSenders);
     for (const Hop hop : {Hop::first, Hop::following}) {
       set(dispatch_map(hop),
           {.key_type = kTypeIpv4, .key_size = 4, .data_type = nftables::kTypeVerdict});
@@ -190,11 +194,23 @@ class ReturnTable : private vxlan::SourceFilterWriter {
     goto_if("keep_or_pass_on", "pass_on", [] {});
   }
 
+  /// Drops the packet, and records its source if it is a probe.
+  void not_to_vip() {
+    chain("not_to_vip");
+    rule("not_to_vip", [this] {
+      load_destination(kReg);
+      compare(NFT_CMP_EQ, kProbeAddress);
+      load_source(kReg);
+      dynset(kProbeSet, NFT_DYNSET_OP_UPDATE);
+    });
+    end_if("not_to_vip", NF_DROP, [] {});
+  }
+
   /// Network policy trusts the addresses of nodes and containers, which no relayed packet has.
   void from_tunnel() {
     constexpr const char* kChain = "from_tunnel";
     chain(kChain);
-    end_if(kChain, NF_DROP, [this] {
+    goto_if(kChain, "not_to_vip", [this] {
       load_destination(kReg);
       must_not_be_in(kAddressSet);
     });

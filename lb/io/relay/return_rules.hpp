@@ -27,6 +27,14 @@ inline constexpr const char* kOrphanSet = "orphans";
 /// How long the nodes' views may differ before such a client is reset.
 inline constexpr std::uint64_t kOrphanWaitMilliseconds = 5'000;
 
+inline constexpr std::uint8_t kReturnVni = 2;
+
+/// The destination of the nodes' probes (tunnel_probes.hpp), which is the device's own address.
+inline constexpr std::array<std::uint8_t, 4> kProbeAddress{169, 254, 112, 1};
+/// Holds the source of each probe for kProbeMilliseconds.
+inline constexpr const char* kProbeSet = "probe_senders";
+inline constexpr std::uint64_t kProbeMilliseconds = 7'000;
+
 /// Everything that the rules depend on.
 struct RuleSettings {
   IpAddress self;

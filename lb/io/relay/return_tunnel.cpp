@@ -11,11 +11,11 @@
 #include "base/io/sysctl.hpp"
 #include "base/io/vxlan/device.hpp"
 #include "lb/core/direct_return.hpp"
+#include "lb/io/relay/return_rules.hpp"
 
 namespace muster::lb::relay {
 namespace {
 
-constexpr std::uint32_t kReturnVni = 2;
 constexpr std::uint8_t kHopPrefixLength = 20;
 constexpr std::uint32_t kOwnHop = 1;
 /// The limits of the plan keep the nodes far below the 4,093 others.
