@@ -2,6 +2,7 @@
 
 // The responses that list the cluster state: VIPs, tasks, nodes, DNS records and recent changes.
 
+#include "api/diagnosis.hpp"
 #include "api/json.hpp"
 
 namespace muster::api {
@@ -27,15 +28,6 @@ BOOST_DESCRIBE_STRUCT(Backend, (),
                        state, last_resort, host_endpoint, share, open_connections))
 
 /// Extends the format of dcos-net, which has `vip`, `protocol`, and `backend` with `ip` and `port`.
-/// How this node handles outside clients' new connections to a VIP with the option `direct_return`.
-struct DirectReturn {
-  std::string mode;                    // "direct" or "masquerade"
-  Omittable<std::string> reason = {};  // for masquerading; see lb::MasqueradeReason
-  Omittable<std::string> message = {};
-  Omittable<std::string> node = {};  // the task's node that cannot relay
-};
-BOOST_DESCRIBE_STRUCT(DirectReturn, (), (mode, reason, message, node))
-
 struct Vip {
   std::string vip;
   std::string protocol;

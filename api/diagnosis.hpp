@@ -39,6 +39,17 @@ BOOST_DESCRIBE_STRUCT(BackendState, (),
                       (endpoint, state, why, connections, task, agent, reason, last_resort, probe,
                        share, open_connections, probe_passed))
 
+/// How this node handles outside clients' new connections to a VIP with the option `direct_return`.
+struct DirectReturn {
+  std::string mode;                    // "direct" or "masquerade"
+  Omittable<std::string> reason = {};  // for masquerading; see lb::MasqueradeReason
+  Omittable<std::string> message = {};
+  Omittable<std::string> node = {};  // the task's node that cannot relay
+
+  bool is_direct() const { return mode == "direct"; }
+};
+BOOST_DESCRIBE_STRUCT(DirectReturn, (), (mode, reason, message, node))
+
 /// One address of a VIP.
 struct VipReport {
   std::string vip;
@@ -56,10 +67,12 @@ struct VipReport {
   Diagnosis status = {};
   Omittable<std::uint64_t> canary_percent = {};
   Omittable<std::string> policy_note = {};  // why `policy` is not the requested one
+  Omittable<DirectReturn> direct_return = {};
 };
 BOOST_DESCRIBE_STRUCT(VipReport, (),
                       (vip, protocol, address, quarantined, planned, policy, backends, label, apps,
-                       has_group, usable, total, status, canary_percent, policy_note))
+                       has_group, usable, total, status, canary_percent, policy_note,
+                       direct_return))
 
 /// `/v1/diagnosis/vips` and `muster vip`
 using VipReports = std::vector<VipReport>;

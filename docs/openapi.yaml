@@ -1934,6 +1934,7 @@ components:
         canary_percent:
           description: Share of the canary; 0 if there is only a standby. Present only if a task has a canary label.
           type: integer
+        direct_return: {$ref: "#/components/schemas/DirectReturn"}
         backends:
           description: Backends and other tasks.
           type: array
@@ -3051,9 +3052,9 @@ components:
                 description: "Destination: an address, an address and port, or the VIP."
                 type: string
               what:
-                description: "Failed check: gossip over TCP or UDP, a connection to the VIP, resolution of its name, a connection to a task or a Mesos agent, or `answer` if a node returned no result. A node that is down has only this entry."
+                description: "Failed check: gossip over TCP or UDP, a connection to the VIP, resolution of its name, a connection to a task or a Mesos agent, the tunnel of direct return, or `answer` if a node returned no result. A node that is down has only this entry."
                 type: string
-                enum: [tcp, udp, vip, name, answer, task, agent]
+                enum: [tcp, udp, vip, name, answer, task, agent, tunnel]
               why:
                 description: Error message.
                 type: string

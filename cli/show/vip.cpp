@@ -5,6 +5,7 @@
 #include "cli/ask.hpp"
 #include "cli/show/diagnosis.hpp"
 #include "cli/show/find_vip.hpp"
+#include "cli/show/return_mode.hpp"
 #include "cli/table.hpp"
 
 namespace muster::cli {
@@ -33,6 +34,9 @@ std::string show_vip_policy(const api::VipReport& vip) {
   std::string text = "  policy: " + printable(vip.policy);
   if (vip.policy_note.has_value()) text += " (" + printable(*vip.policy_note) + ')';
   if (vip.canary_percent.has_value()) text += fmt::format("\n  canary: {}%", *vip.canary_percent);
+  if (vip.direct_return.has_value()) {
+    text += "\n  outside clients: " + printable(describe_return_mode(*vip.direct_return));
+  }
   return text + '\n';
 }
 

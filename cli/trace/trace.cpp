@@ -12,6 +12,7 @@
 #include "cli/ask.hpp"
 #include "cli/show/diagnosis.hpp"
 #include "cli/show/find_vip.hpp"
+#include "cli/show/return_mode.hpp"
 #include "cli/table.hpp"
 #include "cli/trace/container_path.hpp"
 #include "cli/trace/probe.hpp"
@@ -193,6 +194,16 @@ void check_vip_requests(const api::VipReport& vip, const Endpoint& address,
   check_requests({address}, *url, "answer", steps);
 }
 
+/// Masquerading still serves the clients, so it only warns. It is normal for an IPv6 address.
+void report_return_mode(const api::VipReport& vip, TraceReport& steps) {
+  if (!vip.direct_return.has_value()) return;
+  const api::DirectReturn& mode = *vip.direct_return;
+  const Verdict otherwise = *mode.reason == "ipv6" ? Verdict::unknown : Verdict::warning;
+  steps.add(mode.is_direct() ? Verdict::good : otherwise, "outside",
+            vip.address + " uses " + describe_return_mode(mode));
+  if (mode.is_direct()) steps.skip("the tunnel between other nodes (run: muster connectivity)");
+}
+
 /// Follows a connection from this node to one address of a VIP. `denied` is the verdict if network
 /// policy does not admit this node.
 void trace_path(const Target& target, const TraceOptions& options, const api::VipReport& vip,
@@ -214,6 +225,7 @@ void trace_path(const Target& target, const TraceOptions& options, const api::Vi
                        .problem = "skipped: load balancing is off on this node (lb.enabled)"}
           : options.kernel(key, driver),
       vip.backends, steps);
+  report_return_mode(vip, steps);
   check_ways(ways, vip.backends, steps);
   report_probes(vip, steps);
   api::Strings backends;

@@ -207,6 +207,12 @@ void AppMonitor::sample_conditions() {
       modules_.state.cluster().leading() ? modules_.lb.running_balancer() : nullptr, tracker_);
   std::ranges::move(modules_.edge.unserved_routes(), std::back_inserter(unserved));
   std::ranges::move(modules_.policy.closed_tasks(), std::back_inserter(unserved));
+  const lb::Balancer* const balancer = modules_.lb.running_balancer();
+  const bool is_publisher = modules_.state.cluster().leading();
+  if (balancer != nullptr && (is_publisher || !modules_.runtime.config.lb.outside.empty())) {
+    std::ranges::move(find_masquerading_apps(*balancer, tracker_, address_, is_publisher),
+                      std::back_inserter(unserved));
+  }
   for (AppFact& fact : unserved) fact.node = address_;
   if (modules_.state.cluster().leading() && !node_faults_.contains("cut_off")) {
     std::ranges::move(find_lost_ingress(tracker_, modules_.edge.edge_nodes()),

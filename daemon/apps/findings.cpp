@@ -90,6 +90,8 @@ constexpr std::array<ReasonTraits, static_cast<std::size_t>(kLastReason) + 1> kR
     {"kernel_rejected", ReasonGroup::other, "", "Read the reason in `journalctl -u muster`"},
     {"lb_disabled", ReasonGroup::other, "",
      "See the lb line of `muster status`, or use another node"},
+    {"direct_return_off", ReasonGroup::other, "",
+     "Remove the cause, or remove direct_return from the VIP's policy label", Severity::failed},
     {"no_edge_group", ReasonGroup::other, "",
      "Set the app's HAPROXY_GROUP to one of the groups in edge.groups", Severity::failed},
     {"route_shadowed", ReasonGroup::route, "",

@@ -50,6 +50,7 @@ enum class Reason : std::uint8_t {
   vip_rejected,
   kernel_rejected,
   lb_disabled,
+  direct_return_off,
   // An ingress route
   no_edge_group,
   route_shadowed,

@@ -77,6 +77,28 @@ AppFinding diagnose_edge_group(const TaskList& tasks, const std::set<std::string
           "the ingress ignores the app: " + cause + ", and the edge nodes serve " + join(known)};
 }
 
+AppFactList find_masquerading_apps(const lb::Balancer& balancer, const AppTracker& tracker,
+                                   const std::string& node, bool is_publisher) {
+  using lb::MasqueradeReason;
+  std::map<std::string, AppFinding> findings;  // by app ID
+  for (const Vip& vip : balancer.table().direct_return_vips()) {
+    if (!vip.endpoint.address.is_v4()) continue;  // every named VIP also has an IPv6 address
+    const auto mode = balancer.return_mode(vip);
+    // A node that cannot relay has a problem of its own.
+    if (!mode || mode->is_direct() || mode->reason == MasqueradeReason::cannot_relay) continue;
+    if (!is_publisher && mode->reason != MasqueradeReason::disabled) continue;
+    const std::string label = balancer.targets_of(vip).label;
+    const std::string cause = "on node " + node + ", VIP " + label +
+                              " masquerades instead of using direct return: " + explain(*mode);
+    for (const std::string& id : tracker.apps_of(label)) {
+      findings.try_emplace(id, AppFinding{Severity::degraded, Reason::direct_return_off, cause});
+    }
+  }
+  AppFactList facts;
+  for (const auto& [id, finding] : findings) facts.push_back(unserved_fact(id, finding));
+  return facts;
+}
+
 LabelFaults::LabelFaults(const MesosModule& mesos, const Config& config) : mesos_{mesos} {
   const std::vector<std::string>& groups = config.edge.scope.groups;
   if (config.edge.enabled) edge_groups_.insert(groups.begin(), groups.end());

@@ -25,6 +25,11 @@ AppFinding diagnose_rejected_vip(const std::string& vip, const std::string& why)
 /// Checks the tasks' HAPROXY_GROUP against the groups that the edge nodes serve.
 AppFinding diagnose_edge_group(const TaskList& tasks, const std::set<std::string>& served);
 
+/// Returns the apps whose VIPs masquerade in spite of the option `direct_return`. The publisher
+/// reports the causes that all nodes see. Another node reports only that it lacks the key.
+AppFactList find_masquerading_apps(const lb::Balancer& balancer, const AppTracker& tracker,
+                                   const std::string& node, bool is_publisher);
+
 /// Finds the apps with a label that this node ignores. The cost of list() is proportional to the
 /// number of these apps.
 class LabelFaults {

@@ -213,7 +213,8 @@ VipDiagnosis diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& ta
                         .policy = listed.policy,
                         .label = vip_label(vip),
                         .canary_percent = listed.canary_percent,
-                        .policy_note = listed.policy_note};
+                        .policy_note = listed.policy_note,
+                        .direct_return = listed.direct_return};
   if (listed.affinity_seconds > 0) {  // in label syntax
     report.policy += ", affinity=" + std::to_string(listed.affinity_seconds) + 's';
   }

@@ -41,6 +41,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   class Host;
 
   std::vector<VipStatus> statuses_of(const std::vector<Vip>& vips);
+  std::optional<ReturnMode> return_mode(const VipStatus& planned) const;
   void describe_balancing(VipStatus& status, bool may_ask_kernel);
   Result<void> take_over();
   void apply(const ClusterDelta& delta);

@@ -51,6 +51,7 @@ function backendRow() {
  */
 function vipDetails(rates, loadReports) {
   const verdict = make('p', {class: 'ending'}), command = make('code'), link = make('a', {}, 'Link to this VIP');
+  const outside = make('p', {class: 'empty'});
   const callers = make('a', {}, 'Show in service map'), apps = make('span');
   const note =
       make('p', {class: 'empty'}, 'For details, run ', command, ' on this node. ', link, ' ', callers, ' ', apps);
@@ -82,6 +83,9 @@ function vipDetails(rates, loadReports) {
     table.hidden = rows.length === 0;
     const status = reports.map((report) => report.status).find(({state}) => state !== 'ok') ?? vip.status;
     setText(verdict, status ? `${status.state}: ${status.cause}. Next step: ${status.next_step}.` : '');
+    const mode = reports.find((report) => report.direct_return)?.direct_return;
+    outside.hidden = !mode;
+    setText(outside, `Outside clients: ${mode?.message ? `masquerading, because ${mode.message}` : 'direct return'}.`);
     setText(command, `muster trace ${shortName(vip)}`);
     setAttr(link, 'href', linkTo({vip: vipLabel(vip)}));
     callers.hidden = !vip.apps?.length;
@@ -89,8 +93,9 @@ function vipDetails(rates, loadReports) {
     appLinks.show([...new Set(reports.flatMap((report) => report.apps))], (app) => app);
   };
   return {
-    element:
-        make('div', {class: 'inside', tabindex: '0', role: 'group', 'aria-label': 'Backends'}, verdict, table, note),
+    element: make(
+        'div', {class: 'inside', tabindex: '0', role: 'group', 'aria-label': 'Backends'}, verdict, outside, table,
+        note),
     update(row) {
       current = row;
       draw();
