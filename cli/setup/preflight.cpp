@@ -257,6 +257,8 @@ int preflight(const std::string& config_file, bool json,
   const bool docker_works = show_section("docker", docker, out);
   const auto status =
       expects_state(given) ? settled_daemon_status(given) : local_daemon_status(given);
+  const auto problems = status ? status->problems : std::vector<api::Problem>{};
+  const bool relays = show_section("direct return", check_direct_return(given, problems), out);
   const bool ports = check_ports(given, status, out);
   const bool address = check_own_address(given, out);
   const bool connects = !status || show_section("connections", check_connections(given), out);
@@ -283,6 +285,7 @@ int preflight(const std::string& config_file, bool json,
   const bool lacks_permissions = status && lacks_mesos_permissions(*status);
   if (lacks_permissions) verdict += "; Mesos hides its tasks from muster";
   if (!overlay_works) verdict += ", but the overlay network has problems";
+  if (!relays) verdict += "; direct return has problems";
   if (!connects) verdict += "; a required connection fails";
   const auto is_good = [](const PreflightResult& one) {
     return one.level == PreflightResult::Level::good;
@@ -296,7 +299,7 @@ int preflight(const std::string& config_file, bool json,
   }
   if (!ports) verdict = "muster cannot start here: another process is using a required port";
   if (!address) verdict = "muster cannot run here: node.address is not a local address";
-  const bool can_run = balances && ports && address && overlay_works && docker_works;
+  const bool can_run = balances && ports && address && overlay_works && docker_works && relays;
   return out.finish(can_run && connects && !lacks_state && !lacks_permissions, verdict);
 }
 

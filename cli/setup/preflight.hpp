@@ -1,9 +1,12 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "api/status.hpp"
+#include "base/io/firewall/rule.hpp"
 #include "cli/setup/network_install.hpp"
 #include "config/config.hpp"
 #include "host/agent_cni_check.hpp"
@@ -16,6 +19,8 @@ void add_findings(PreflightResult::Level level, const std::vector<network::PathP
 /// Names the firewall chains that would drop the VIP connections of a container on a new bridge.
 std::vector<PreflightResult> advise_on_vip_firewall(const config::Config&,
                                                     const std::string& driver);
+/// Returns a gossip packet from a likely peer that the firewall accepts, if there is one.
+std::optional<firewall::Packet> packet_from_peer(const config::Config&);
 /// Names the firewall chains that accept another node's gossip, but drop its connections to the
 /// Mesos agent or to tasks.
 std::vector<PreflightResult> advise_on_task_ports(const config::Config&);
@@ -29,6 +34,10 @@ host::AgentCniResult query_agent_problems(const config::Config& config,
 /// Checks whether containers can start and communicate on this node, and includes the running
 /// daemon's overlay problems. Returns nothing if no network is configured.
 std::vector<PreflightResult> check_networks(const config::Config&);
+
+/// Checks what direct return needs on this node. Returns nothing if lb.direct_return is off.
+std::vector<PreflightResult> check_direct_return(const config::Config&,
+                                                 const std::vector<api::Problem>& daemon_problems);
 
 /// Names the firewall chains that drop the connections of outside clients to the ingress.
 std::vector<PreflightResult> advise_on_ingress_ports(const config::Config&);

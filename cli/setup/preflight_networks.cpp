@@ -267,32 +267,40 @@ std::vector<PreflightResult> advise_on_vip_firewall(const Config& config,
   return advice;
 }
 
-std::vector<PreflightResult> advise_on_task_ports(const Config& config) {
-  constexpr std::uint16_t kFirstTaskPort = 31'000;  // the default of Mesos
-  std::vector<PreflightResult> advice;
+std::optional<firewall::Packet> packet_from_peer(const Config& config) {
   const auto own = config.node.own();
-  if (!own || !config.gossip.enabled) return advice;
+  if (!own || !config.gossip.enabled) return std::nullopt;
   const std::uint16_t gossip_port =
       config.gossip.listen ? config.gossip.listen->port.number() : config::kGossipPort;
   for (const IpAddress& peer : likely_peers(config, *own)) {
     const auto route = firewall::find_egress(peer);
     if (!route || route->link == "lo") continue;
-    const auto flow = [&](const std::string& description, std::uint16_t port,
-                          const network::AcceptRule& rule) {
-      return network::RequiredFlow{
-          description, {peer, *own, route->link, {}, Protocol::tcp, port}, {rule}};
-    };
-    // A firewall that drops this address's gossip too may just not count it as a node.
-    if (!network::check_firewall({flow("gossip", gossip_port, {})}).empty()) continue;
-    const std::string agent_port = std::to_string(config.node.agent_port());
-    const auto problems = network::check_firewall(
-        {flow("other nodes' connections to the Mesos agent", config.node.agent_port(),
-              {"-p tcp --dport " + agent_port, "tcp dport " + agent_port}),
-         flow("other nodes' connections to tasks", kFirstTaskPort,
-              {"-p tcp --dport 31000:32000", "tcp dport 31000-32000"})});
-    add_findings(PreflightResult::Level::advice, problems, advice);
-    break;
+    const firewall::Packet packet{peer, *own, route->link, {}, Protocol::tcp, gossip_port};
+    // A firewall that drops this address's gossip may just not count it as a node.
+    if (network::check_firewall({network::RequiredFlow{"gossip", packet, {}}}).empty())
+      return packet;
   }
+  return std::nullopt;
+}
+
+std::vector<PreflightResult> advise_on_task_ports(const Config& config) {
+  constexpr std::uint16_t kFirstTaskPort = 31'000;  // the default of Mesos
+  std::vector<PreflightResult> advice;
+  const auto packet = packet_from_peer(config);
+  if (!packet) return advice;
+  const auto flow = [&packet](const std::string& description, std::uint16_t port,
+                              const network::AcceptRule& rule) {
+    network::RequiredFlow required{description, *packet, {rule}};
+    required.packet.port = port;
+    return required;
+  };
+  const std::string agent_port = std::to_string(config.node.agent_port());
+  const auto problems = network::check_firewall(
+      {flow("other nodes' connections to the Mesos agent", config.node.agent_port(),
+            {"-p tcp --dport " + agent_port, "tcp dport " + agent_port}),
+       flow("other nodes' connections to tasks", kFirstTaskPort,
+            {"-p tcp --dport 31000:32000", "tcp dport 31000-32000"})});
+  add_findings(PreflightResult::Level::advice, problems, advice);
   return advice;
 }
 

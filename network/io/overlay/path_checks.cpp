@@ -16,12 +16,6 @@
 namespace muster::network {
 namespace {
 
-/// The kernel uses the larger of an interface's value and that of `all`. Loose mode is 2.
-bool has_strict_rp_filter(const std::string& interface) {
-  return std::max(read_sysctl("/proc/sys/net/ipv4/conf/" + interface + "/rp_filter"),
-                  read_sysctl("/proc/sys/net/ipv4/conf/all/rp_filter")) == 1U;
-}
-
 /// Returns true if the family has routing rules besides the kernel's default rules.
 bool has_custom_rules(netlink::Socket& socket, Family family) {
   fib_rule_hdr header{};
@@ -69,6 +63,11 @@ std::optional<PathProblem> find_diversion(netlink::Socket& socket, const Prefix&
 }
 
 }  // namespace
+
+bool has_strict_rp_filter(const std::string& interface) {
+  return std::max(read_sysctl("/proc/sys/net/ipv4/conf/" + interface + "/rp_filter"),
+                  read_sysctl("/proc/sys/net/ipv4/conf/all/rp_filter")) == 1U;
+}
 
 std::vector<PathProblem> check_forwarding(const NodeFile& node, const IpAddress& self,
                                           const std::vector<LocalContainer>& containers) {

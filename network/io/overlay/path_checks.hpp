@@ -22,6 +22,9 @@ struct PathProblem {
   friend bool operator==(const PathProblem&, const PathProblem&) = default;
 };
 
+/// The kernel uses the larger of an interface's value and that of `all`. Loose mode is 2.
+bool has_strict_rp_filter(const std::string& interface);
+
 /// Reports disabled IP forwarding: globally, or on an interface that container traffic arrives on.
 /// `self` is the node's address.
 std::vector<PathProblem> check_forwarding(const NodeFile& node, const IpAddress& self,

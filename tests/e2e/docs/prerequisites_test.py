@@ -104,6 +104,23 @@ def use_bgp(site):
     site.after_faults.append(start_bird)
 
 
+def use_direct_return(site):
+    """Runs the daemons once, so that all nodes offer to relay from their next start."""
+    for node in site.cluster.nodes:
+        site.settings[node] |= {"lb.direct_return": True, "lb.outside": [f"{SERVERS}/32"]}
+    site.start()
+    site.wait_until_verified()
+    for node in site.cluster.nodes:
+        site.cluster.dev("kill-agent", node)
+
+
+def close_tunnel_port_between_nodes(site):
+    site.switch.sh("nft 'table bridge fault { chain forward { type filter hook forward priority -200; udp dport 61423 drop; }; }'")
+    site.undo.callback(site.switch.sh, "nft delete table bridge fault")
+    for node in site.cluster.nodes:  # a node remembers the earlier probes for a few seconds
+        site.cluster.run(node, "nft", "flush set ip muster_return probe_senders", check=True)
+
+
 def install_ingress_certificate(site, host):
     """Replaces the edge node's certificates with one for this host name."""
     directory = site.cluster.directory / "certificates"
@@ -151,6 +168,8 @@ ROWS = [
     *port_rows("mapped-task-ports", PRODUCTION, 31000, f"{FROM_OTHERS} meta l4proto tcp ct original proto-dst {TASK_PORTS}",
                ("10.66.0.1", "10.66.0.3", TASK_PORTS), on=3, hook="forward"),
     *port_rows("overlay-port", PRODUCTION, 64000, "udp dport 64000", (64000,)),
+    *port_rows("direct-return-port", PRODUCTION, 61423, "udp dport 61423", ("inet fault input", 61423), setup=use_direct_return),
+    Row("direct-return-port-between-nodes", PRODUCTION, close_tunnel_port_between_nodes, ("10.66.0.1", "UDP", 61423), setup=use_direct_return),
     *server_port_rows("secured-master-port", PRODUCTION, 5050, (f"{SERVERS}:5050",)),
     *server_port_rows("zookeeper-port", PRODUCTION, 2181, (2181,), setup=use_zookeeper),
     *server_port_rows("marathon-port", PRODUCTION, 8080, (f"{SERVERS}:8080",)),
