@@ -40,6 +40,13 @@ muster_pytest("network: keepalived moves the next hop of the VIPs only when need
   SELECT vips LABELS extended TIMEOUT 600)
 muster_pytest("network: keepalived moves the address of the ingress only when needed" e2e/routing/floating_address_test.py
   SELECT ingress LABELS extended TIMEOUT 600)
+set(main_entry_node_cases "see_the_client or is_added or scales or small_mtu")
+muster_pytest("network: direct return keeps connections when entry nodes change" e2e/routing/entry_nodes_test.py
+  SELECT "${main_entry_node_cases}" LABELS extended TIMEOUT 600)
+muster_pytest("network: direct return keeps connections through failures, drains and restarts" e2e/routing/entry_nodes_test.py
+  SELECT "not (${main_entry_node_cases})" LABELS long TIMEOUT 900)
+muster_pytest("network: an upgrade to direct return and its rollback break no connection" e2e/routing/direct_return_upgrade_test.py
+  LABELS long TIMEOUT 600)
 if(MUSTER_BPF)
   muster_pytest("bpf: outside clients reach announced VIPs" e2e/routing/lb_outside_test.py LABELS bpf TIMEOUT 500)
   muster_pytest("bpf: moved connections of outside clients are reset" e2e/routing/masquerading_test.py LABELS bpf TIMEOUT 500)

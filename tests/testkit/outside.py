@@ -38,9 +38,9 @@ HASH_FIELDS = 0x37  # addresses, protocol and ports
 class Site(Overlay):
     """A context manager. `lb` has the keys of [lb], and `config` further sections. The daemons start with start()."""
 
-    def __init__(self, nodes: int, lb: str = MASQUERADING, config: str = "") -> None:
+    def __init__(self, nodes: int, lb: str = MASQUERADING, config: str = "", muster: object = MUSTER) -> None:
         super().__init__(nodes, f'[mesos]\nmasters = ["http://{MASTER}:5050"]\n{config}', start=False)
-        self.lb = lb
+        self.lb, self.muster = lb, muster
         self._host_ports = itertools.count(FIRST_HOST_PORT)
         self._announcers: dict[Node, tuple[subprocess.Popen[Any], contextlib.ExitStack]] = {}
 
@@ -84,14 +84,14 @@ class Site(Overlay):
         node.configure(self.config + config, self.lb if lb is None else lb)
         node.config_path.write_text(node.config_path.read_text().replace('control.socket = ""', f'control.socket = "{node.directory}/control"'))
 
-    def start(self, muster: object = MUSTER) -> None:
+    def start(self, muster: object = None) -> None:
         """Starts the daemons that are not running, and waits until all are ready."""
-        super().start(muster)
+        super().start(muster or self.muster)
         for node in self.nodes:
             self.wait_until_ready(node)
 
-    def restart(self, node: Node, muster: object = MUSTER) -> None:
-        node.restart(muster=muster)
+    def restart(self, node: Node, muster: object = None) -> None:
+        node.restart(muster=muster or self.muster)
         self.wait_until_ready(node)
 
     @staticmethod
@@ -103,20 +103,20 @@ class Site(Overlay):
         """Waits until `muster status` succeeds on every node."""
         __tracebackhide__ = True
         for node in self.nodes:
-            wait_until(lambda: node.muster("status").returncode == 0, f"node {node.number} has no problems",  # noqa: B023
-                       detail=lambda: node.muster("status").stdout)  # noqa: B023
+            wait_until(lambda: node.run(self.muster, "status").returncode == 0, f"node {node.number} has no problems",  # noqa: B023
+                       detail=lambda: node.run(self.muster, "status").stdout)  # noqa: B023
 
     def power_off(self, node: Node) -> None:
         """Disconnects a node without notice, and discards its kernel state. Its tasks keep running."""
         self.router.ip(f"link set port{node.number} down")
         node.kill()
         self.stop_announcing(node)
-        assert node.muster("cleanup").returncode == 0
+        node.run(self.muster, "cleanup", "--config", node.config_path, check=True)
         node.sh("conntrack -F")
 
     def power_on(self, node: Node) -> None:
         self.router.ip(f"link set port{node.number} up")
-        node.start()
+        node.start(self.muster)
 
     # Tasks
 
@@ -124,24 +124,31 @@ class Site(Overlay):
         """Starts a task, reports it to the master with further `fields`, and returns its ID. `network` is host, bridge or overlay."""
         host_port = next(self._host_ports)
         task_id = f"{app}.{host_port}"
-        port_labels = {"VIP_0": f"/{app}:80"} | ({"VIP_0_POLICY": policy} if policy else {})
         if network == "host":
             self.servers.serve(node, host_port, task_id)
-            task = task_document(task_id, node.number, [node.address], {})
-            del task["container"], task["statuses"][0]["container_status"]["network_infos"][0]["name"]
+            self.report_host_task(node, app, host_port, policy, **fields)
         elif network == "bridge":
             container, address = self.add_bridge_container(node, host_port)
             self.servers.serve(container, CONTAINER_PORT, task_id)
-            task = task_document(task_id, node.number, [address], {}, [(host_port, CONTAINER_PORT, "tcp")])
+            task = task_document(task_id, node.number, [address], {}, [(host_port, CONTAINER_PORT, "tcp")], **fields)
             task["container"]["network_infos"][0]["name"] = task["statuses"][0]["container_status"]["network_infos"][0]["name"] = "mesos-bridge"
+            self._report(task, host_port, policy)
         else:
             container = self.add_container(node, PRIVATE_PREFIX)
             self.servers.serve(container, CONTAINER_PORT, task_id)
-            task = task_document(task_id, node.number, [container.address], {})
-        port: Json = {"number": CONTAINER_PORT if network == "overlay" else host_port, "name": "http", "protocol": "tcp",
-                      "labels": {"labels": labels(port_labels)}}
-        self.master.start_task(task | {"discovery": {"visibility": "FRAMEWORK", "name": app, "ports": {"ports": [port]}}} | fields)
+            self._report(task_document(task_id, node.number, [container.address], {}, **fields), CONTAINER_PORT, policy)
         return task_id
+
+    def report_host_task(self, node: Node, app: str, port: int, policy: str = "", **fields: Any) -> None:
+        """Reports a task on the host's network, without starting a server."""
+        task = task_document(f"{app}.{port}", node.number, [node.address], {}, **fields)
+        del task["container"], task["statuses"][0]["container_status"]["network_infos"][0]["name"]
+        self._report(task, port, policy)
+
+    def _report(self, task: Json, port: int, policy: str) -> None:
+        port_labels = {"VIP_0": f"/{task['name']}:80"} | ({"VIP_0_POLICY": policy} if policy else {})
+        ports = [{"number": port, "name": "http", "protocol": "tcp", "labels": {"labels": labels(port_labels)}}]
+        self.master.start_task(task | {"discovery": {"visibility": "FRAMEWORK", "name": task["name"], "ports": {"ports": ports}}})
 
     def add_bridge_container(self, node: Node, host_port: int) -> tuple[Host, str]:
         """Returns a container and its address. As with Docker, its bridge masquerades, and `host_port` maps to CONTAINER_PORT."""
@@ -160,7 +167,7 @@ class Site(Overlay):
 
     def set_drained(self, task_id: str, is_drained: bool = True) -> None:
         node = self.nodes[-1]
-        node.run(MUSTER, "drain" if is_drained else "undrain", task_id, "--socket", node.directory / "control", check=True)
+        node.run(self.muster, "drain" if is_drained else "undrain", task_id, "--socket", node.directory / "control", check=True)
 
     @staticmethod
     def vip(node: Node, app: str) -> Json:
@@ -168,16 +175,25 @@ class Site(Overlay):
         return next((one for one in node.get("/v1/vips") if one["vip"].startswith(f"{app}.") and "[" not in one["address"]), {})
 
     def wait_for_backends(self, app: str, count: int) -> str:
-        """Waits until every running daemon has this number of backends in use. Returns the VIP's address."""
+        """Waits until every running daemon has this number of usable backends. Returns the VIP's address."""
         __tracebackhide__ = True
 
         def common_address() -> str:
             vips = [self.vip(node, app) for node in self.nodes if node.process]
-            is_settled = all(vip and vip["address"] == vips[0]["address"] and sum(one["state"] == "in" for one in vip["backend"]) == count
+            is_settled = all(vip and vip["address"] == vips[0]["address"] and sum(one["state"] in ("in", "standby") for one in vip["backend"]) == count
                              for vip in vips)
             return str(vips[0]["address"]).partition(":")[0] if is_settled else ""
 
         return wait_until(common_address, f"{app} has {count} backends", detail=lambda: json.dumps(self.nodes[0].get("/v1/vips")))
+
+    def wait_for_mode(self, app: str, mode: str = "direct") -> None:
+        """Waits until every running daemon reports this return path for new connections."""
+        __tracebackhide__ = True
+
+        def reports() -> list[Json]:
+            return [self.vip(node, app).get("direct_return", {}) for node in self.nodes if node.process]
+
+        wait_until(lambda: all(one.get("mode") == mode for one in reports()), f"{app} has the mode {mode}", detail=reports)
 
     @contextlib.contextmanager
     def traffic(self, address: str, port: int = 80) -> Iterator[Clients]:
@@ -205,13 +221,13 @@ class Site(Overlay):
         self.router.ip(f"route replace {VIP_RANGE} " + " ".join(f"nexthop via {node.address}" for node in nodes))
 
     def router_bird(self, hold_seconds: int = 30) -> contextlib.AbstractContextManager[object]:
-        """Runs the manual's BIRD router. A shorter hold time speeds up the detection of dead nodes."""
-        config = documented_file("bird.conf of the router").replace("local as 64512;", f"local as 64512; hold time {hold_seconds};")
-        return bird(self.router, self.directory, config)
+        """Runs the manual's BIRD router. Shorter timers speed up the detection of a dead node, and its return."""
+        timers = f"hold time {hold_seconds}; error wait time 1, 2;"
+        return bird(self.router, self.directory, documented_file("bird.conf of the router").replace("local as", f"{timers} local as"))
 
     def start_bird(self, node: Node) -> None:
         stack = contextlib.ExitStack()
-        self._announcers[node] = stack.enter_context(node_bird(node, "--vips")), stack
+        self._announcers[node] = stack.enter_context(node_bird(node, "--vips", muster=self.muster)), stack
 
     def start_keepalived(self, node: Node, example: str = "vips.conf") -> None:
         """Runs a file of examples/keepalived. Lower node numbers have higher priorities."""
@@ -231,6 +247,17 @@ class Site(Overlay):
         __tracebackhide__ = True
         wait_until(lambda: next_hops(self.router, VIP_RANGE) == sorted(node.address for node in nodes),
                    f"the router uses nodes {[node.number for node in nodes]}")
+
+    def set_bgp_entry_nodes(self, *nodes: Node) -> None:
+        """Runs BIRD on exactly these nodes. New ones announce before the others stop."""
+        __tracebackhide__ = True
+        for node in nodes:
+            if node not in self._announcers:
+                self.start_bird(node)
+        self.wait_for_entry_nodes(*self._announcers)
+        for node in set(self._announcers) - set(nodes):
+            self.stop_announcing(node)
+        self.wait_for_entry_nodes(*nodes)
 
     def owners(self, address: str) -> list[Node]:
         """Returns the nodes that have a floating address."""

@@ -114,6 +114,7 @@ class Clients(EventLoop):
         self.connections: list[Connection] = []
         self.new_tasks: list[str] = []  # the task of each successful new connection, in order
         self.new_errors: list[str] = []
+        self.slowest_seconds = 0.0  # of the successful new connections
 
     # Open connections
 
@@ -206,10 +207,12 @@ class Clients(EventLoop):
         return self.new_errors
 
     async def _connect_once(self) -> None:
+        began = self._loop.time()
         try:
             connection = await asyncio.wait_for(self._connect(), NEW_CONNECTION_TIMEOUT)
             connection.writer.close()
             self.new_tasks.append(connection.task)
+            self.slowest_seconds = max(self.slowest_seconds, self._loop.time() - began)
         except (OSError, asyncio.TimeoutError) as error:
             self.new_errors.append(repr(error))
         finally:
