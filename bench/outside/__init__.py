@@ -1,0 +1,1 @@
+"""Benchmarks of VIPs for outside clients."""
