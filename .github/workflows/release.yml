@@ -63,7 +63,7 @@ jobs:
       - name: Create a draft release
         run: |
           gh release create "$GITHUB_REF_NAME" packages/* --draft --verify-tag --title "muster ${GITHUB_REF_NAME#v}" \
-            --notes "See the [upgrade notes]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/docs/guides/upgrade-notes.md)."
+            --notes "See the [changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md) and the [upgrade notes]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/docs/guides/upgrade-notes.md)."
         env:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}

@@ -88,7 +88,15 @@ install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs/ DESTINATION share/doc/muster COMPO
 install(FILES ${PROJECT_SOURCE_DIR}/docs/reference/performance.svg DESTINATION share/doc/muster COMPONENT server)
 install(FILES example.toml DESTINATION share/doc/muster/examples RENAME muster.toml COMPONENT server)
 install(FILES bpf.conf ../grafana-dashboard.json ../alerts.yml DESTINATION share/doc/muster/examples COMPONENT server)
-install(DIRECTORY ${PROJECT_SOURCE_DIR}/examples/keepalived DESTINATION share/doc/muster/examples COMPONENT server)
+# The subdirectories of examples/ configure other products. The files at its top level are for muster-dev and the repository.
+file(GLOB examples CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/examples/*)
+foreach(example IN LISTS examples)
+  if(IS_DIRECTORY ${example})
+    install(DIRECTORY ${example} DESTINATION share/doc/muster/examples COMPONENT server)
+  endif()
+endforeach()
+install(FILES ${PROJECT_SOURCE_DIR}/CHANGELOG.md DESTINATION share/doc/muster COMPONENT server)
+install(SCRIPT relocate_links.cmake COMPONENT server)
 
 # The SBOM and the licenses of the libraries in the static binaries.
 if(MUSTER_PORTABLE)

@@ -104,13 +104,16 @@ def anchors_of(page):
 
 def is_shipped(path):
     """Returns true for the files that the package installs as the manual."""
-    path, docs = path.resolve(), (SOURCE / "docs").resolve()
+    path, docs, examples = path.resolve(), (SOURCE / "docs").resolve(), (SOURCE / "examples").resolve()
+    if path == (SOURCE / "CHANGELOG.md").resolve() or path.is_relative_to(examples) and examples not in (path, path.parent):
+        return True
     return path.is_relative_to(docs) and path.parent.name != "adr" and path.suffix != ".png"
 
 
 def links():
     """Each page is there, with the section; and a page that the package ships needs none that it does not."""
-    pages = [*SOURCE.glob("*.md"), *SOURCE.glob("*/README.md"), *SOURCE.glob("tests/*/README.md"), *(SOURCE / "docs").rglob("*.md")]
+    pages = [*SOURCE.glob("*.md"), *SOURCE.glob("*/README.md"), *SOURCE.glob("tests/*/README.md"), *SOURCE.glob("examples/*/*.md"),
+             *(SOURCE / "docs").rglob("*.md")]
     broken = []
     for page in pages:
         text = re.sub(r"^```.*?^```", "", page.read_text(), flags=re.M | re.S)
