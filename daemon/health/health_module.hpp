@@ -1,5 +1,8 @@
 #pragma once
 
+#include <map>
+#include <string_view>
+
 #include "daemon/health/health.hpp"
 #include "daemon/runtime.hpp"
 #include "metrics/instruments.hpp"
@@ -38,6 +41,7 @@ class HealthModule final : public Module {
   metrics::GaugeFamily& gauges_ = metrics::gauge_family(
       runtime_.registry, "muster_problem",
       "1 while this node has a problem of this kind, as listed in /v1/status");
+  std::map<std::string_view, prometheus::Gauge*> gauge_by_kind_;  // Add() is expensive
   prometheus::Counter& dropped_log_lines_ =
       metrics::counter(runtime_.registry, "muster_log_dropped_lines_total",
                        "Log lines dropped because stderr was blocked or closed");
