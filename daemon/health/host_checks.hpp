@@ -88,7 +88,7 @@ class CheckRun {
 };
 
 /// Runs the daemon's periodic checks of the host, limits their CPU use and exports their metrics.
-/// Control thread only.
+/// coalesced_deadline() rounds the pauses. Control thread only.
 class HostChecks {
  public:
   /// Periodic runs of one check use at most one part in this many of a core.
