@@ -8,6 +8,7 @@ import socket
 import pytest
 
 from testkit import MUSTER, run
+from testkit.netns import address_family
 from testkit.single_node import SERVER_A, single_node
 
 FIRST, COUNT = 40_000, 200
@@ -121,3 +122,17 @@ def test_connections_that_use_every_port_for_different_destinations_raise_no_ala
     read_limits_now()
     node.wait_until(lambda: 0.2 < (node.metric(RATIO) or 0) < 0.3, "the busiest destination uses a quarter of the ports")
     node.wait_until(lambda: "ports" not in node.api.problems())
+
+
+@pytest.mark.parametrize("address", [SERVER_A, f"::ffff:{SERVER_A}"])
+def test_ratio_is_exact_from_one_percent_on(node, sockets, address):
+    """The connections stay unanswered, so that each has only one socket on this node."""
+    ports, used = 20_000, 200
+    set_sysctl("ip_local_port_range", f"{FIRST} {FIRST + ports - 1}")
+    run("nft", "table inet silent { chain out { type filter hook output priority 0; tcp dport 8000 drop; }; }", check=True)
+    for _ in range(used):
+        client = sockets.enter_context(socket.socket(address_family(address)))
+        client.setblocking(False)
+        assert client.connect_ex((address, 8000)) == errno.EINPROGRESS
+    read_limits_now()
+    node.wait_until(lambda: node.metric(RATIO) == pytest.approx(used / ports), "the ratio is 1%")
