@@ -8,7 +8,7 @@ muster_test(gossip_test LABEL unit PARSERS
   SOURCES unit/gossip/codec_test.cpp unit/gossip/key_rings_test.cpp unit/gossip/link_test.cpp unit/gossip/shard_store_test.cpp
   DEPENDS muster_gossip_sim)
 muster_test(gossip_sign_test LABEL unit
-  SOURCES unit/gossip/sign_test.cpp sim/signed_sim_test.cpp
+  SOURCES unit/gossip/seal_test.cpp unit/gossip/sign_test.cpp sim/signed_sim_test.cpp
   DEPENDS muster_gossip_sim muster::gossip::io)
 muster_test(gossip_node_test LABEL unit THREADS
   SOURCES unit/gossip/datagram_port_test.cpp unit/gossip/node_test.cpp
