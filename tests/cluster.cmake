@@ -8,7 +8,7 @@ muster_test(cluster_test LABEL unit
     unit/cluster/drain_test.cpp unit/cluster/start_times_test.cpp unit/cluster/succession_test.cpp
     unit/cluster/unwanted_tasks_test.cpp
     unit/cluster/provenance_test.cpp unit/cluster/stale_agents_test.cpp
-    unit/cluster/task_gate_test.cpp
+    unit/cluster/skipped_elections_test.cpp unit/cluster/task_gate_test.cpp
   DEPENDS muster::cluster::core)
 
 muster_pytest("stateful apps: a replaced instance does not come back" e2e/cluster/stateful_test.py TIMED)

@@ -13,8 +13,11 @@ bool affects_roles(const Member& member) {
 
 }  // namespace
 
-void Coordinator::on_tick(TimePoint now) {
+bool Coordinator::on_tick(TimePoint now) {
+  read_inputs();
+  if (participant_.try_skip(reaches_master(), io_.silent_peers(), now)) return false;
   elect(now);
+  return true;
 }
 
 bool Coordinator::on_members_changed(std::span<const Member> changed, TimePoint now) {
@@ -41,10 +44,15 @@ bool Coordinator::admit(const Observation& observation, const MesosLeader& leade
 }
 
 void Coordinator::elect(TimePoint now) {
-  const auto members = io_.members();
-  participant_.set_seeds(io_.seeds());
+  read_inputs();
+  const auto members = members_;
   perform(participant_.decide(*members, reaches_master(), io_.silent_peers(), now));
-  io_.after_election(*members);
+  io_.after_election(members);
+}
+
+void Coordinator::read_inputs() {
+  if (std::exchange(members_, io_.members()) != members_) participant_.note_change();
+  participant_.set_seeds(io_.seeds());
 }
 
 bool Coordinator::reaches_master() const {

@@ -19,6 +19,7 @@ namespace muster::cluster {
 /// it.
 class CoordinatorIo {
  public:
+  using MemberList = std::shared_ptr<const std::vector<Member>>;
   struct MasterSession {
     bool is_live = false;      // it is open, and has not stalled
     bool hides_tasks = false;  // the master responds, but does not show the tasks to this node
@@ -29,14 +30,14 @@ class CoordinatorIo {
   CoordinatorIo& operator=(const CoordinatorIo&) = delete;
   virtual ~CoordinatorIo() = default;
 
-  /// Returns all members, including this node. Never null.
-  virtual std::shared_ptr<const std::vector<Member>> members() const = 0;
+  /// Returns all members, including this node. Never null. A new pointer counts as a change.
+  virtual MemberList members() const = 0;
   /// See LeaderChoice::set_seeds().
   virtual std::vector<Endpoint> seeds() const = 0;
   /// See Standing::Self::silent_peers.
   virtual unsigned silent_peers() const = 0;
   /// Called after each election, with the members that took part.
-  virtual void after_election(const std::vector<Member>& members) = 0;
+  virtual void after_election(const MemberList& members) = 0;
 
   // The gossip node must carry out these calls in their order.
   virtual void stop_publishing() = 0;
@@ -71,8 +72,9 @@ class Coordinator {
 
   Coordinator(Participant& participant, CoordinatorIo& io) : participant_{participant}, io_{io} {}
 
-  /// Call it at the start, and then every kTickInterval.
-  void on_tick(TimePoint now);
+  /// Call it at the start, and then every kTickInterval. Returns true if it held an election,
+  /// which it does only after a change or a deadline.
+  bool on_tick(TimePoint now);
   /// Returns true if the changes caused an election. An election visits all members, so it is
   /// skipped if only live followers have changed.
   bool on_members_changed(std::span<const Member> changed, TimePoint now);
@@ -85,11 +87,13 @@ class Coordinator {
 
  private:
   void elect(TimePoint now);
+  void read_inputs();
   bool reaches_master() const;
   void perform(Steps steps);
 
   Participant& participant_;
   CoordinatorIo& io_;
+  CoordinatorIo::MemberList members_;
 };
 
 }  // namespace muster::cluster

@@ -42,6 +42,7 @@
 #include "base/id.hpp"
 #include "base/member.hpp"
 #include "base/time.hpp"
+#include "cluster/core/next_deadline.hpp"
 
 namespace muster::cluster {
 
@@ -87,6 +88,11 @@ class Election {
   bool may_take_term(TimePoint now);
   /// When decide() should be asked again, at the latest.
   std::optional<TimePoint> next_deadline() const noexcept { return again_; }
+  /// Adds next_deadline() and the end of in_vain(). See Participant::try_skip().
+  void add_deadlines(NextDeadline& next) const {
+    if (again_) next.add(*again_);
+    next.add(in_vain_until_);
+  }
   Role role() const noexcept { return role_; }
   /// Returns true if the last decide() did not elect this node only because of kPause.
   bool is_paused() const noexcept { return is_paused_; }

@@ -5,6 +5,8 @@
 #include <string_view>
 #include <tuple>
 
+#include "cluster/core/find_member.hpp"
+
 namespace muster::cluster {
 namespace {
 
@@ -185,16 +187,10 @@ External::Presence External::presence_of(Declarer& node, const Member* member,
 void External::set_members(std::span<const Member> members, TimePoint now) {
   std::erase_if(
       nodes_, [this](const auto& node) { return node.first != self_ && node.second.vips.empty(); });
-  std::map<std::string_view, const Member*> known;
-  for (const Member& member : members) {
-    const std::string& id = member.id.str();
-    if (nodes_.contains(id) || ignored_.contains(id)) known.emplace(id, &member);
-  }
-  std::erase_if(ignored_, [&known](const std::string& id) { return !known.contains(id); });
+  std::erase_if(ignored_, [&](const std::string& id) { return !find_member(members, id); });
   for (auto& [id, node] : nodes_) {
     if (id == self_) continue;
-    const auto member = known.find(id);
-    const Presence next = presence_of(node, member == known.end() ? nullptr : member->second, now);
+    const Presence next = presence_of(node, find_member(members, id), now);
     if (std::exchange(node.presence, next) == next) continue;
     for (const auto& [vip, backends] : node.vips) changed_.insert(vip);
   }

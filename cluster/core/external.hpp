@@ -65,7 +65,7 @@ class External {
 
   /// Applies replicated records from shards of kind `external`.
   void receive(std::span<const RecordWrite>);
-  /// Takes the complete member list. Call it periodically.
+  /// Takes the complete member list, sorted by ID. Call it periodically.
   void set_members(std::span<const Member>, TimePoint now);
   /// Takes every change of the view.
   void note(const ClusterDelta&);

@@ -29,4 +29,9 @@ void LeaderCheck::finish(const MesosLeader& leader) {
   checked_at_ = std::exchange(running_since_, std::nullopt);
 }
 
+void LeaderCheck::add_deadlines(NextDeadline& next) const {
+  if (running_since_) next.add(*running_since_ + kPatience);
+  if (due_) next.add(*due_);
+}
+
 }  // namespace muster::cluster

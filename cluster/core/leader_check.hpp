@@ -7,6 +7,7 @@
 #include "base/mesos_leader.hpp"
 #include "base/rng.hpp"
 #include "base/time.hpp"
+#include "cluster/core/next_deadline.hpp"
 
 namespace muster::cluster {
 
@@ -31,6 +32,7 @@ class LeaderCheck {
   bool take_query(LeaderState state, std::size_t nodes, TimePoint now);
   /// The leader is unknown if the query failed.
   void finish(const MesosLeader& leader);
+  void add_deadlines(NextDeadline& next) const;
 
   /// Returns true until the first query has ended or exceeded kPatience.
   bool is_starting() const noexcept { return has_masters_ && !checked_at_; }

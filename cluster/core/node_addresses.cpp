@@ -3,6 +3,8 @@
 #include <iterator>
 #include <utility>
 
+#include "cluster/core/find_member.hpp"
+
 namespace muster::cluster {
 
 std::vector<RecordWrite> NodeAddresses::set_own(const ShardId& shard,
@@ -43,9 +45,8 @@ void NodeAddresses::receive(const RecordWrite& write) {
 
 std::set<IpAddress> NodeAddresses::reported_by(std::span<const Member> members) const {
   std::set<IpAddress> all;
-  for (const Member& member : members) {
-    const auto found = reported_.find(member.id);
-    if (found != reported_.end()) all.insert(found->second.begin(), found->second.end());
+  for (const auto& [node, addresses] : reported_) {
+    if (find_member(members, node.str()) != nullptr) all.insert(addresses.begin(), addresses.end());
   }
   return all;
 }

@@ -25,7 +25,7 @@ class NodeAddresses {
   bool is_own(const RecordKey& key) const;
   /// Applies another node's record of kind `node_address`.
   void receive(const RecordWrite& write);
-  /// Returns the addresses that `members` report.
+  /// Returns the addresses that `members` report. They must be sorted by ID.
   std::set<IpAddress> reported_by(std::span<const Member> members) const;
 
  private:

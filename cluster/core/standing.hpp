@@ -7,6 +7,7 @@
 
 #include "base/member.hpp"
 #include "base/time.hpp"
+#include "cluster/core/next_deadline.hpp"
 #include "cluster/core/provenance.hpp"
 
 namespace muster::cluster {
@@ -29,6 +30,7 @@ class Standing {
     bool has_master = false;    // is connected to a master
     bool is_verified = false;   // a master has confirmed or refuted every task of the saved state
     unsigned silent_peers = 0;  // monitored peers that have long been silent, but count as alive
+    friend bool operator==(const Self&, const Self&) = default;
   };
 
   explicit Standing(NodeId self) : self_{std::move(self)} {}
@@ -36,6 +38,9 @@ class Standing {
   /// `members` must not include other clusters. Returns true if the node must stop publishing, and
   /// replace its replica with that of the other nodes.
   bool update(std::span<const Member> members, const Self& self, TimePoint now);
+  /// See Participant::try_skip(). Every timer of this class must be listed in add_deadlines().
+  void skip_update(TimePoint now) noexcept;
+  void add_deadlines(NextDeadline& next) const;
   /// Call it when the node has discarded its replica, to follow another leader or to publish.
   void reset(ReplicaState state);
 
@@ -67,6 +72,8 @@ class Standing {
   std::optional<TimePoint> probation_since_;
   std::optional<Silence> silence_;
   bool alone_ = true;
+  bool is_updated_ = false;    // the last update() has set updated_at_
+  bool is_following_ = false;  // the last update() has set followed_at_
 };
 
 }  // namespace muster::cluster

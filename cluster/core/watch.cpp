@@ -1,9 +1,5 @@
 #include "cluster/core/watch.hpp"
 
-#include <array>
-#include <tuple>
-#include <vector>
-
 namespace muster::cluster {
 
 void Watch::update_reachability(const Inputs& inputs, TimePoint now) {
@@ -19,24 +15,23 @@ void Watch::update_reachability(const Inputs& inputs, TimePoint now) {
   }
 }
 
-bool Watch::decide(std::span<const Member> members, const Inputs& inputs, TimePoint now) {
-  update_reachability(inputs, now);
-  // The nodes that advertise "yes", and those that advertise "no".
-  std::array<std::vector<NodeId>, 2> configured;
-  configured[unreachable_since_ ? 1 : 0].push_back(self_);
+void Watch::set_members(std::span<const Member> members) {
+  configured_ = {};
   for (const Member& member : members) {
     if (member.id == self_ || member.status != MemberStatus::alive) continue;
     const auto reachable = member.tag(kMarathonKey);
-    if (reachable) configured[*reachable == "yes" ? 0 : 1].push_back(member.id);
+    if (reachable) configured_[*reachable == "yes" ? 0 : 1].insert(member.id);
   }
-  const std::vector<NodeId>& candidates = configured[0].empty() ? configured[1] : configured[0];
-  NodeId best = candidates.front();
-  for (const NodeId& node : candidates) {
-    const auto rank = [&inputs](const NodeId& id) {
-      return std::tuple{id != inputs.publisher, id != inputs.watcher, id};
-    };
-    if (rank(node) < rank(best)) best = node;
-  }
+}
+
+bool Watch::decide(const Inputs& inputs, TimePoint now) {
+  update_reachability(inputs, now);
+  for (std::set<NodeId>& nodes : configured_) nodes.erase(self_);
+  configured_[unreachable_since_ ? 1 : 0].insert(self_);
+  const std::set<NodeId>& candidates = configured_[0].empty() ? configured_[1] : configured_[0];
+  const NodeId& best = candidates.contains(inputs.publisher) ? inputs.publisher
+                       : candidates.contains(inputs.watcher) ? inputs.watcher
+                                                             : *candidates.begin();
   elected_ = best == self_ && now >= listen_until_;
   return elected_;
 }

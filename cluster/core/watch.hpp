@@ -1,6 +1,8 @@
 #pragma once
 
+#include <array>
 #include <optional>
+#include <set>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -33,8 +35,10 @@ class Watch {
     NodeId watcher;          // the current watcher of any Marathon; empty if unknown
     bool reachable = false;  // at least one Marathon responds to this node
   };
+  /// Replaces the members that take part.
+  void set_members(std::span<const Member> members);
   /// Returns true if this node is the watcher. Call it twice a second on configured nodes.
-  bool decide(std::span<const Member> members, const Inputs& inputs, TimePoint now);
+  bool decide(const Inputs& inputs, TimePoint now);
   /// Returns this node's value for kMarathonKey.
   std::string_view tag_value() const noexcept { return unreachable_since_ ? "no" : "yes"; }
 
@@ -43,6 +47,7 @@ class Watch {
 
   NodeId self_;
   TimePoint listen_until_;
+  std::array<std::set<NodeId>, 2> configured_;  // the nodes that advertise "yes", and "no"
   bool elected_ = false;
   std::optional<TimePoint> unanswered_since_;
   std::optional<TimePoint> unreachable_since_;

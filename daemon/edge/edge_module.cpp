@@ -13,6 +13,7 @@
 #include "base/policy_labels.hpp"
 #include "base/shown_text.hpp"
 #include "base/task_identity.hpp"
+#include "cluster/core/find_member.hpp"
 #include "daemon/apps/app_health.hpp"
 #include "daemon/config.hpp"
 #include "daemon/dns/dns_module.hpp"
@@ -291,8 +292,8 @@ void EdgeModule::add_status(api::Status& status, TimePoint /*now*/) const {
 std::string EdgeModule::outdated_publisher() const {
   if (scheduler_.connection() == Scheduler::Connection::connected) return {};
   const gossip::MemberList members = gossip_.advertised_members();
-  const auto publisher = std::ranges::find(*members, gossip_.status().publisher, &Member::id);
-  if (publisher == members->end() || has_capability(*publisher, kLabelCapability)) return {};
+  const Member* const publisher = cluster::find_member(*members, gossip_.status().publisher.str());
+  if (publisher == nullptr || has_capability(*publisher, kLabelCapability)) return {};
   return gossip_.status().publisher_address;
 }
 

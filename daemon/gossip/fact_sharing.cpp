@@ -13,6 +13,7 @@
 #include "base/io/task_group.hpp"
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
+#include "cluster/core/find_member.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 
 namespace muster::daemon {
@@ -119,7 +120,7 @@ cluster::OwnShards FactSharing::take_writes() {
 
 // ---- Members ----
 
-void FactSharing::update(std::span<const Member> members) {
+void FactSharing::after_election(std::span<const Member> members) {
   const TimePoint now = Clock::now();
   // While signing is being enabled, some nodes already reject unsigned records.
   const bool needs_signature = std::ranges::any_of(members, is_live_signer);
@@ -135,18 +136,29 @@ void FactSharing::update(std::span<const Member> members) {
   update_sources(members, has_relay && !is_relay, now);
   update_peers(members, now);
   has_polling_peer_ = std::ranges::any_of(members, polls_for_facts);
+}
+
+void FactSharing::update(std::span<const Member> /*members*/) {
+  updated_at_ = Clock::now();
+  std::erase_if(departed_, [this](const auto& peer) {
+    return updated_at_ - peer.second > kFactWriterGrace && peers_.erase(peer.first) > 0;
+  });
+  if (!sources_.empty()) sources_added_.cancel();
   advertise();
 }
 
 void FactSharing::update_peers(std::span<const Member> members, TimePoint now) {
   for (const Member& member : members) {
     if (member.status != MemberStatus::alive) continue;
-    Peer& peer = peers_.try_emplace(member.id, Peer{now, now}).first->second;
-    peer.alive_at = now;
+    Peer& peer = peers_.try_emplace(member.id, Peer{now}).first->second;
+    departed_.erase(member.id);
     peer.may_write = gossip_.may_write(member);
   }
-  std::erase_if(peers_,
-                [now](const auto& peer) { return now - peer.second.alive_at > kFactWriterGrace; });
+  for (const auto& [id, peer] : peers_) {
+    const Member* const member = cluster::find_member(members, id.str());
+    const bool is_alive = member != nullptr && member->status == MemberStatus::alive;
+    if (!is_alive) departed_.try_emplace(id, updated_at_);
+  }
 }
 
 void FactSharing::update_sources(std::span<const Member> members, bool has_other_relay,
@@ -160,7 +172,6 @@ void FactSharing::update_sources(std::span<const Member> members, bool has_other
     sources_[member.id].tag = *tag;
   }
   for (const auto& entry : former) records_.replace(entry.first, {}, now);
-  if (!sources_.empty()) sources_added_.cancel();
 }
 
 // ---- Queries ----

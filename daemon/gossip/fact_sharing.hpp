@@ -45,7 +45,6 @@ class FactSharing final : private ShardOwner {
  private:
   struct Peer {
     TimePoint alive_since;
-    TimePoint alive_at;
     bool may_write = false;
   };
   /// A node whose facts this node fetches.
@@ -59,6 +58,7 @@ class FactSharing final : private ShardOwner {
   void set_identity(const NodeId& self, std::uint32_t epoch, bool may_write) override;
   void receive(std::span<const cluster::RecordWrite> records) override;
   cluster::OwnShards take_writes() override;
+  void after_election(std::span<const Member> members) override;
   void update(std::span<const Member> members) override;
 
   void update_peers(std::span<const Member> members, TimePoint now);
@@ -72,6 +72,8 @@ class FactSharing final : private ShardOwner {
   GossipModule& gossip_;
   FactRecords records_;
   std::map<NodeId, Peer> peers_;
+  std::map<NodeId, TimePoint> departed_;  // the peers that are not alive, and when they last were
+  TimePoint updated_at_{};
   std::map<NodeId, Source> sources_;
   asio::steady_timer sources_added_{runtime_.context, TimePoint::max()};  // signals by cancel()
   std::uint64_t revision_ = 0;                                            // of this node's facts

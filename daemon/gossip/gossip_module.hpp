@@ -15,6 +15,7 @@
 #include "cluster/core/coordinator.hpp"
 #include "daemon/gossip/cluster_query.hpp"
 #include "daemon/gossip/gossip_health.hpp"
+#include "daemon/gossip/member_cache.hpp"
 #include "daemon/gossip/node_identity.hpp"
 #include "daemon/gossip/peer_discovery.hpp"
 #include "daemon/gossip/publishers.hpp"
@@ -99,10 +100,13 @@ class GossipModule final : public Module, private cluster::CoordinatorIo {
   const GossipHealth* health() const noexcept { return enabled() ? &health_ : nullptr; }
   /// Returns all members, without the role tags of nodes that may not publish. Never null.
   gossip::MemberList members() const override;
-  /// Returns all members with unverified role tags. The pointer changes only with the list.
+  /// Returns all members with unverified role tags. Both lists are sorted by ID, and their pointers
+  /// change only with the members.
   gossip::MemberList advertised_members() const;
   /// Returns the live members that advertise the tag.
   std::vector<Member> members_with_tag(std::string_view key) const;
+  /// Returns the members that are not alive. The result is valid until the next call.
+  const std::vector<Member>& unavailable_members() const;
   /// Returns true if nodes accept the records of this member.
   bool may_write(const Member& member) const {
     return !publishers_ || publishers_->may_write(member);
@@ -125,6 +129,8 @@ class GossipModule final : public Module, private cluster::CoordinatorIo {
   Tags metadata() const;
   void advertise_agent_id();
   void tick();
+  void update_owners();
+  bool has_met_own_cluster(const std::vector<Member>& members) const;
   asio::awaitable<void> run_leader_queries();
   void update_status(const std::vector<Member>& members);
   void on_members(const std::vector<Member>& changed);
@@ -133,7 +139,7 @@ class GossipModule final : public Module, private cluster::CoordinatorIo {
   // cluster::CoordinatorIo
   std::vector<Endpoint> seeds() const override;
   unsigned silent_peers() const override { return node_->silent_peers(); }
-  void after_election(const std::vector<Member>& members) override;
+  void after_election(const gossip::MemberList& members) override;
   void stop_publishing() override;
   void discard_foreign_shards() override;
   void discard_published_shards() override;
@@ -167,6 +173,11 @@ class GossipModule final : public Module, private cluster::CoordinatorIo {
   bool can_relay_ = false;
   std::vector<std::string> key_ids_;  // the first key encrypts
   Status status_;
+  gossip::MemberList own_members_;  // of the last election, without other clusters
+  MemberCache<gossip::MemberList> vetted_;
+  MemberCache<std::vector<Member>> unavailable_;
+  MemberCache<std::vector<Member>> working_publishers_;
+  mutable std::map<std::string, MemberCache<std::vector<Member>>> tagged_;  // by key
   DownNodes down_nodes_;
   GossipHealth health_;
   TimePoint listening_since_{};

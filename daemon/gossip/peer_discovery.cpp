@@ -17,6 +17,13 @@ namespace {
 
 constexpr std::size_t kMaxSeeds = 16'384;  // the maximum number of members
 
+bool has_two_live_members(const std::vector<Member>& members) {
+  unsigned alive = 0;
+  return std::ranges::any_of(members, [&alive](const Member& member) {
+    return member.status == MemberStatus::alive && ++alive == 2;
+  });
+}
+
 }  // namespace
 
 void PeerDiscovery::add_seeds(gossip::NodeOptions& options, std::vector<Endpoint> own) {
@@ -51,9 +58,7 @@ asio::awaitable<void> PeerDiscovery::run(gossip::Node& node, mesos::Observer* ob
     timer.expires_at(contact.next_deadline());
     const auto [canceled] = co_await timer.async_wait(kToken);
     if (canceled) co_return;
-    const gossip::MemberList members = node.members();
-    const auto alive = std::ranges::count(*members, MemberStatus::alive, &Member::status);
-    if (!contact.due(alive <= 1, Clock::now())) continue;
+    if (!contact.due(!has_two_live_members(*node.members()), Clock::now())) continue;
     if (lists_others) {
       join_failed_ = true;
       log_once_.warn(

@@ -33,7 +33,10 @@ class ShardOwner {
   virtual bool members_changed(std::span<const Member> /*changed*/) { return false; }
   /// Called after members_changed() has returned true, unless a role change causes an update().
   virtual void refresh() {}
-  /// Called twice a second and after role changes, with GossipModule::members().
+  /// Called before update() if the members or GossipModule::status() may have changed.
+  virtual void after_election(std::span<const Member> /*members*/) {}
+  /// Called twice a second and after role changes, with this cluster's GossipModule::members(). It
+  /// must not visit all of them, because it also runs in an idle daemon.
   virtual void update(std::span<const Member> members) = 0;
 };
 

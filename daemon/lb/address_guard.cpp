@@ -84,8 +84,11 @@ void AddressGuard::report_own_addresses() {
 
 void AddressGuard::update_node_addresses() {
   const auto members = gossip_.advertised_members();
-  const std::set<IpAddress> reported = external_.node_addresses().reported_by(*members);
-  std::vector<IpAddress> addresses{reported.begin(), reported.end()};
+  std::set<IpAddress> reported = external_.node_addresses().reported_by(*members);
+  if (members == members_ && reported == reported_) return;
+  members_ = members;
+  reported_ = std::move(reported);
+  std::vector<IpAddress> addresses{reported_.begin(), reported_.end()};
   for (const Member& member : *members) {
     for (const Endpoint& endpoint : member.endpoints) addresses.push_back(endpoint.address);
   }

@@ -3,6 +3,8 @@
 #include <cstddef>
 #include <functional>
 #include <map>
+#include <memory>
+#include <set>
 #include <vector>
 
 #include "base/cluster_delta.hpp"
@@ -45,7 +47,9 @@ class AddressGuard {
   Reserve reserve_;
   HostCache hosts_;
   std::vector<config::Peer> peers_;
-  std::vector<IpAddress> node_addresses_;    // of all gossip members
+  std::shared_ptr<const std::vector<Member>> members_;
+  std::set<IpAddress> reported_;             // by members_
+  std::vector<IpAddress> node_addresses_;    // of members_, including reported_
   std::map<IpAddress, std::size_t> claims_;  // the number of VIP labels with each address
 };
 

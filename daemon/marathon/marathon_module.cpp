@@ -207,10 +207,14 @@ bool MarathonModule::members_changed(std::span<const Member> changed) {
   return false;
 }
 
-/// Runs the election of the node that connects to Marathon.
-void MarathonModule::update(std::span<const Member> members) {
-  const TimePoint now = Clock::now();
+void MarathonModule::after_election(std::span<const Member> members) {
   update_status(members);
+  if (election_ != nullptr) election_->set_members(members);
+}
+
+/// Runs the election of the node that connects to Marathon.
+void MarathonModule::update(std::span<const Member> /*members*/) {
+  const TimePoint now = Clock::now();
   checks_.set_configured(status_.configured);
   if (const auto changes = checks_.on_timer(now); !changes.empty()) deliver(changes);
   release_held_tasks();
@@ -220,8 +224,8 @@ void MarathonModule::update(std::span<const Member> members) {
     for (const auto& [framework, marathon] : checks_.marathons()) {
       if (marathon.watched) watcher = NodeId{marathon.watcher.node};
     }
-    checks_.elect(election_->decide(
-        members, {gossip_.status().publisher, watcher, client_->status().reachable}, now));
+    checks_.elect(
+        election_->decide({gossip_.status().publisher, watcher, client_->status().reachable}, now));
     if (checks_.take_wants_snapshot(now)) client_->set_active(false);
     client_->set_active(checks_.is_watching());
     gossip_.set_tag(kMarathonKey, election_->tag_value());

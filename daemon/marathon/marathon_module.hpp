@@ -63,6 +63,7 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   bool lost(const cluster::ShardId& shard) override;
   cluster::OwnShards take_writes() override { return checks_.take_own(); }
   bool members_changed(std::span<const Member> changed) override;
+  void after_election(std::span<const Member> members) override;
   void update(std::span<const Member> members) override;
 
   MarathonStatus current_status() const;

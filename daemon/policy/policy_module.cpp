@@ -8,6 +8,7 @@
 #include "base/policy_labels.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
+#include "cluster/core/find_member.hpp"
 #include "cluster/core/participant.hpp"
 #include "daemon/edge/edge_module.hpp"
 #include "daemon/gossip/capabilities.hpp"
@@ -71,6 +72,27 @@ std::vector<host::DockerPort> exposed_docker_ports(host::DockerPortsCell& cell) 
   std::erase_if(ports,
                 [](const auto& one) { return one.published.endpoint.address.is_loopback(); });
   return ports;
+}
+
+std::vector<std::string> describe_open_nodes(const std::vector<Member>& members) {
+  std::vector<std::string> outdated;
+  std::vector<std::string> disabled;
+  std::vector<std::string> found;
+  for (const Member& member : members) {
+    if (member.status != MemberStatus::alive) continue;
+    const bool supports_policy = has_capability(member, kPolicyCapability);
+    if (!member.tag(kNetworkKey) || has_capability(member, kFilteringCapability)) continue;
+    (supports_policy ? disabled : outdated).push_back(member.address());
+  }
+  if (!outdated.empty()) {
+    found.push_back("containers on " + some_of(outdated, kMaxListed) +
+                    " are open because of an older release; upgrade muster there");
+  }
+  if (!disabled.empty()) {
+    found.push_back("containers on " + some_of(disabled, kMaxListed) +
+                    " are open because policy.mode is off there");
+  }
+  return found;
 }
 
 }  // namespace
@@ -359,39 +381,31 @@ void PolicyModule::on_report(const network::PolicyEnforcer::Report& report) {
 }
 
 std::vector<std::string> PolicyModule::cluster_problems() const {
-  std::vector<std::string> outdated;
-  std::vector<std::string> disabled;
-  std::vector<std::string> found;
   const gossip::MemberList members = gossip_.advertised_members();
-  for (const Member& member : *members) {
-    if (member.status != MemberStatus::alive) continue;
-    const bool supports_policy = has_capability(member, kPolicyCapability);
-    if (member.id == gossip_.status().publisher && !supports_policy) {
-      found.push_back("the publisher " + member.address() +
-                      " runs an older release that omits groups, so containers on other nodes are "
-                      "denied; upgrade it");
-    }
-    if (!member.tag(kNetworkKey) || has_capability(member, kFilteringCapability)) continue;
-    (supports_policy ? disabled : outdated).push_back(member.address());
-  }
-  if (!outdated.empty()) {
-    found.push_back("containers on " + some_of(outdated, kMaxListed) +
-                    " are open because of an older release; upgrade muster there");
-  }
-  if (!disabled.empty()) {
-    found.push_back("containers on " + some_of(disabled, kMaxListed) +
-                    " are open because policy.mode is off there");
+  std::vector<std::string> found = open_node_problems_.get(members, describe_open_nodes);
+  const Member* const publisher = cluster::find_member(*members, gossip_.status().publisher.str());
+  if (publisher != nullptr && publisher->status == MemberStatus::alive &&
+      !has_capability(*publisher, kPolicyCapability)) {
+    found.insert(found.begin(),
+                 "the publisher " + publisher->address() +
+                     " runs an older release that omits groups, so containers on other nodes are "
+                     "denied; upgrade it");
   }
   return found;
 }
 
-/// Compares the other nodes that have policy on with this one.
+/// This node advertises its own settings, so a reload also changes the members.
 std::vector<std::string> PolicyModule::settings_problems() const {
+  return settings_problems_.get(gossip_.advertised_members(),
+                                [this](const auto& members) { return compare_settings(members); });
+}
+
+/// Compares the other nodes that have policy on with this one.
+std::vector<std::string> PolicyModule::compare_settings(const std::vector<Member>& members) const {
   const Config::Policy& policy = runtime_.config.policy;
   const std::string own_settings = settings_capability(policy);
   std::map<std::string, std::vector<std::string>> nodes;  // by problem
-  const gossip::MemberList members = gossip_.advertised_members();
-  for (const Member& member : *members) {
+  for (const Member& member : members) {
     if (member.status != MemberStatus::alive || !member.tag(kNetworkKey) ||
         !has_capability(member, kFilteringCapability) || member.id == gossip_.self()) {
       continue;

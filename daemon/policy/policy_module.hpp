@@ -8,6 +8,7 @@
 
 #include "base/io/log_once.hpp"
 #include "daemon/apps/app_fact.hpp"
+#include "daemon/gossip/member_cache.hpp"
 #include "daemon/policy/denial_log.hpp"
 #include "daemon/policy/local_policy.hpp"
 #include "daemon/runtime.hpp"
@@ -55,6 +56,7 @@ class PolicyModule final : public Module {
   std::vector<std::string> problems(TimePoint now) const;
   std::vector<std::string> cluster_problems() const;
   std::vector<std::string> settings_problems() const;
+  std::vector<std::string> compare_settings(const std::vector<Member>& members) const;
   std::vector<std::string> problems_while_off() const;
 
   Runtime& runtime_;
@@ -69,6 +71,8 @@ class PolicyModule final : public Module {
   bool confirmed_by_mesos_ = false;              // at any time since the daemon started
   std::map<TaskKey, std::string> labeled_apps_;  // of this node's tasks that have policy labels
   std::map<IpAddress, TimePoint> closed_since_;
+  MemberCache<std::vector<std::string>> open_node_problems_;
+  MemberCache<std::vector<std::string>> settings_problems_;
   DenialLog denials_;
   DenialLog local_callers_;
   std::optional<api::PolicyDenial> unidentified_;  // the latest such denial

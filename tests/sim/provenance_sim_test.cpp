@@ -568,4 +568,19 @@ TEST_CASE("the rate of leader queries does not grow with the number of nodes") {
   }
 }
 
+TEST_CASE("an idle node holds elections only for its leader queries") {
+  FaultyMesos mesos{"production", 100};
+  Whole whole{5, 3};
+  whole.net.network().loss_percent = 0;
+  whole.reach_of = [&mesos](std::size_t) { return &mesos; };
+  whole.run_for(20s);
+  for (const auto& [i, seat] : whole.seats) seat->elections = seat->queries = 0;
+  whole.run_for(60s);
+  for (const auto& [i, seat] : whole.seats) {
+    CAPTURE(i);
+    CHECK(seat->queries > 0);
+    CHECK(seat->elections <= 4 * (seat->queries + 1));
+  }
+}
+
 TEST_SUITE_END();

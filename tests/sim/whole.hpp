@@ -117,6 +117,7 @@ struct Seat {
   bool anew = true;
   bool querying = false;
   std::size_t queries = 0;  // for the leader
+  std::size_t elections = 0;
 };
 
 class Whole {

@@ -20,6 +20,12 @@ Member member_with(const std::string& id, const std::string& marathon,
   return out;
 }
 
+bool decide(Watch& watch, std::span<const Member> members, const Watch::Inputs& inputs,
+            TimePoint now) {
+  watch.set_members(members);
+  return watch.decide(inputs, now);
+}
+
 }  // namespace
 
 TEST_CASE(
@@ -28,49 +34,49 @@ TEST_CASE(
   const std::vector<Member> members{member_with("a", "yes"), member_with("b", "yes"),
                                     member_with("c", "yes"), member_with("d", "")};
   const auto is_elected = [&](const char* publisher, const char* watcher) {
-    return watch.decide(members, {NodeId{publisher}, NodeId{watcher}, true}, kSettled);
+    return decide(watch, members, {NodeId{publisher}, NodeId{watcher}, true}, kSettled);
   };
   CHECK(is_elected("b", "c"));
   CHECK_FALSE(is_elected("c", "b"));
   CHECK(is_elected("d", "b"));  // d is not configured for Marathon
   CHECK_FALSE(is_elected("", "c"));
   CHECK_FALSE(is_elected("", ""));
-  CHECK(watch.decide(
-      std::vector{member_with("a", "yes", MemberStatus::host_down), member_with("c", "yes")}, {},
-      kSettled));
+  CHECK(decide(
+      watch, std::vector{member_with("a", "yes", MemberStatus::host_down), member_with("c", "yes")},
+      {}, kSettled));
 }
 
 TEST_CASE("a new node waits for other nodes before it becomes the watcher") {
   Watch watch{NodeId{"a"}, kStart};
-  CHECK_FALSE(watch.decide({}, {}, kStart));
-  CHECK(watch.decide({}, {}, kSettled));
+  CHECK_FALSE(decide(watch, {}, {}, kStart));
+  CHECK(decide(watch, {}, {}, kSettled));
 }
 
 TEST_CASE("a watcher that cannot reach Marathon steps down, and retries later") {
   Watch watch{NodeId{"a"}, kStart};
   const std::vector others{member_with("b", "yes")};
   TimePoint now = kSettled;
-  CHECK(watch.decide(others, {}, now));
-  CHECK(watch.decide(others, {}, now));
+  CHECK(decide(watch, others, {}, now));
+  CHECK(decide(watch, others, {}, now));
   now += Watch::kPatience;
-  CHECK_FALSE(watch.decide(others, {}, now));
+  CHECK_FALSE(decide(watch, others, {}, now));
   CHECK(watch.tag_value() == "no");
   // The other node cannot reach Marathon either.
-  CHECK(watch.decide(std::vector{member_with("b", "no")}, {}, now));
-  CHECK_FALSE(watch.decide(others, {}, now));
+  CHECK(decide(watch, std::vector{member_with("b", "no")}, {}, now));
+  CHECK_FALSE(decide(watch, others, {}, now));
   now += Watch::kTryAgain;
-  CHECK(watch.decide(others, {}, now));
+  CHECK(decide(watch, others, {}, now));
   CHECK(watch.tag_value() == "yes");
 }
 
 TEST_CASE("a node is eligible again as soon as Marathon responds") {
   Watch watch{NodeId{"a"}, kStart};
   TimePoint now = kSettled;
-  for (int i = 0; i < 2; ++i) watch.decide({}, {}, now);
+  for (int i = 0; i < 2; ++i) decide(watch, {}, {}, now);
   now += Watch::kPatience;
-  CHECK(watch.decide({}, {}, now));  // the only candidate stays the watcher
+  CHECK(decide(watch, {}, {}, now));  // the only candidate stays the watcher
   CHECK(watch.tag_value() == "no");
-  watch.decide({}, {{}, {}, true}, now);
+  decide(watch, {}, {{}, {}, true}, now);
   CHECK(watch.tag_value() == "yes");
 }
 
