@@ -18,6 +18,16 @@ namespace {
 constexpr const char* kEdgeGroupsTopic = "edge_groups";  // the response has one group per line
 constexpr Duration kGroupQueryInterval{2'000};           // while a node has not responded
 
+EdgeNodeList find_edge_nodes(const std::vector<Member>& members) {
+  EdgeNodeList nodes;
+  for (const Member& member : members) {
+    if (member.tag(kEdgeTag) || has_capability(member, kIngressCapability)) {
+      nodes.push_back({member, {}});
+    }
+  }
+  return nodes;
+}
+
 }  // namespace
 
 EdgeDirectory::EdgeDirectory(Runtime& runtime, GossipModule& gossip)
@@ -43,13 +53,10 @@ void EdgeDirectory::poll() {
 }
 
 EdgeNodeList EdgeDirectory::list() const {
-  EdgeNodeList nodes;
-  const gossip::MemberList members = gossip_.advertised_members();
-  for (const Member& member : *members) {
-    if (!member.tag(kEdgeTag) && !has_capability(member, kIngressCapability)) continue;
-    nodes.push_back({member, {}});
-    if (const auto entry = entries_.find(member.id); entry != entries_.end()) {
-      nodes.back().groups = entry->second.groups;
+  EdgeNodeList nodes = nodes_.get(gossip_.advertised_members(), find_edge_nodes);
+  for (EdgeNode& node : nodes) {
+    if (const auto entry = entries_.find(node.id); entry != entries_.end()) {
+      node.groups = entry->second.groups;
     }
   }
   return nodes;

@@ -10,6 +10,7 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "daemon/edge/edge_node.hpp"
+#include "daemon/gossip/member_cache.hpp"
 #include "daemon/runtime.hpp"
 
 namespace muster::daemon {
@@ -43,6 +44,7 @@ class EdgeDirectory {
 
   GossipModule& gossip_;
   std::shared_ptr<const std::vector<Member>> members_;  // of the last poll()
+  MemberCache<EdgeNodeList> nodes_;                     // without their groups
   std::map<NodeId, Entry> entries_;
   asio::steady_timer node_added_;  // signals by cancel()
 };
