@@ -51,10 +51,16 @@ def subscribed(tasks: list[Json], agent_addresses: Iterable[str] = ()) -> bytes:
 
 
 class StreamingMaster(Server):
-    """Streams the state, then heartbeats and published events. `tasks` is a list, or a count for task()."""
+    """Streams the state, then heartbeats and published events. `tasks` is a list, or a count for task().
 
-    def __init__(self, address: tuple[str, int], tasks: int | list[Json], vips: int = 1, agent_addresses: Iterable[str] = ()) -> None:
+    With a `leader_id`, the master identifies itself, as the nodes of a gossip cluster request.
+    """
+
+    def __init__(self, address: tuple[str, int], tasks: int | list[Json], vips: int = 1, agent_addresses: Iterable[str] = (),
+                 leader_id: str = "") -> None:
         self._first_event = subscribed([task(number, vips) for number in range(tasks)] if isinstance(tasks, int) else tasks, agent_addresses)
+        leader = {"id": leader_id, "hostname": address[0], "port": address[1], "pid": f"master@{address[0]}:{address[1]}",
+                  "address": {"ip": address[0], "port": address[1]}}
         self.state_bytes = len(self._first_event)
         master = self
         self.subscribers: list[queue.SimpleQueue[bytes]] = []
@@ -63,7 +69,11 @@ class StreamingMaster(Server):
             protocol_version = "HTTP/1.1"
 
             def do_POST(self) -> None:
-                if json.loads(self.read_body())["type"] != "SUBSCRIBE":
+                call = json.loads(self.read_body())["type"]
+                if call == "GET_MASTER" and leader_id:
+                    self.respond(200, {"type": call, "get_master": {"master_info": leader}})
+                    return
+                if call != "SUBSCRIBE":
                     self.send_error(501)
                     return
                 self.send_response(200)

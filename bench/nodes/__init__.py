@@ -1,0 +1,1 @@
+"""Compares the cost of an idle daemon with that of Serf."""
