@@ -29,3 +29,6 @@ add_executable(gossip_sim_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/gos
 target_link_libraries(gossip_sim_bench PRIVATE muster_gossip_sim muster_options)
 add_executable(gossip_join_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/gossip_join_bench.cpp)
 target_link_libraries(gossip_join_bench PRIVATE muster::gossip::io muster::cluster::core muster_options)
+# For bench/run idle.
+add_executable(scripted_members EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/idle/scripted_members.cpp)
+target_link_libraries(scripted_members PRIVATE muster::gossip::io muster_options)

@@ -14,7 +14,7 @@ from typing import Any
 import verdict
 from balancing import traffic
 from balancing.nodes import FIRST_PORT, LEAST_CONNECTIONS, RANDOM, Node, Testbed, lb_area, vip_address
-from idle.area import wakeups
+from idle.usage import wakeups
 from lb.peer_comparison import TURN_SECONDS, TURNS
 from one_daemon import MISSING_RELEASE, RELEASE_BASELINE, released_program
 

@@ -1,28 +1,32 @@
-"""Compares the CPU time of an idle daemon with Serf's: bench/run idle
+"""Compares the CPU time of an idle daemon with Serf's, with the last release's, and between cluster sizes: bench/run idle
 
 Eleven nodes are the fewest in which each has ten monitors. Every node runs the whole daemon, with one task behind a VIP, and a Serf agent
-with the LAN profile. Both encrypt their gossip, and are measured in the same windows. The figures are means over all nodes.
+with the LAN profile. Both encrypt their gossip. The last release runs in a second such cluster. Two more clusters have 10 and 1,000
+members, of which all but three are scripted. Every daemon's metrics are scraped every 15 seconds. All clusters are measured in the same
+windows, and the figures are means over their daemons.
 """
 import base64
 import contextlib
 import os
-import pathlib
 import statistics
 import subprocess
-import time
 from collections.abc import Iterator
 from typing import Any
 
-from fleet.usage import proc_field
-from one_daemon import process_cpu_seconds
+from idle.members import scripted_cluster
+from idle.usage import Meter, control_thread_meter, cpu_percentages, process_meter
+from one_daemon import MISSING_RELEASE, RELEASE_BASELINE, RELEASE_TOLERANCE, released_program
 from testkit import wait_until
+from testkit.api import Api
 from testkit.cluster import Cluster, app
 from testkit.netns import Namespace
+from testkit.releases import LAST_RELEASE
 
 Row: Any = None  # set by bench/run
-ROWS = ["idle.serf"]
-MAX_CPU_RATIO = 3
-WINDOW_SECONDS = 10  # a multiple of the periods of the daemon's frequent jobs
+SERF_ROW, RELEASE_ROW, MEMBERS_ROW = ROWS = ["idle.serf", "idle.release", "idle.members"]
+MAX_SERF_RATIO = 3
+MAX_RELEASE_RATIO = 0.9 if LAST_RELEASE == "0.8.0" else RELEASE_TOLERANCE  # 0.8.0 does avoidable work
+MAX_MEMBERS_RATIO = 1.2
 
 
 @contextlib.contextmanager
@@ -38,36 +42,47 @@ def serf_agents(daemon_pids: list[int]) -> Iterator[list[int]]:
         yield [agent.pid for agent in agents]
 
 
-def wakeups(pid: int) -> int:
-    return sum(proc_field(int(thread.name), "status", "voluntary_ctxt_switches") for thread in pathlib.Path(f"/proc/{pid}/task").iterdir())
-
-
-def cpu_percentages(groups: list[list[int]], seconds: float) -> list[float]:
-    """Returns the mean share of a core for each group of processes."""
-    def cpu_seconds() -> list[float]:
-        return [statistics.mean(map(process_cpu_seconds, pids)) for pids in groups]
-
-    before = cpu_seconds()
-    time.sleep(seconds)
-    return [100 * (end - start) / seconds for start, end in zip(before, cpu_seconds())]
-
-
 def run(bench: Any) -> list[Any]:
-    if bench.only not in ROWS[0]:
+    wanted = {name for name in ROWS if bench.only in name}
+    release = released_program()
+    if RELEASE_ROW in wanted and release is None:
+        bench.skip([RELEASE_ROW], MISSING_RELEASE)
+        wanted.remove(RELEASE_ROW)
+    if not wanted:
         return []
-    bench.build("muster", "muster-dev")
-    bench.install_peers()
-    nodes, seconds = bench.size((11, WINDOW_SECONDS * bench.seconds), (3, 1))
-    with Cluster([app("/web", nodes)], nodes=nodes, build=bench.build_dir) as cluster:
-        cluster.wait_for_members()
-        daemons = [node["pid"] for node in cluster.listing()["nodes"]]
-        with serf_agents(daemons) as agents:
-            groups = [daemons, agents]
-            time.sleep(bench.size(15, 0))  # the work that follows a start ends
-            before = [sum(map(wakeups, pids)) for pids in groups]
-            windows = [cpu_percentages(groups, seconds) for _ in range(bench.rounds)]
-            rates = [(sum(map(wakeups, pids)) - start) / (nodes * seconds * bench.rounds) for pids, start in zip(groups, before)]
-    ratios = [muster / serf for muster, serf in windows]
-    muster, serf = map(statistics.median, zip(*windows))
-    return [Row(ROWS[0], f"idle CPU per node, {nodes} nodes", f"{muster:.2f} %", f"{serf:.2f} %", statistics.median(ratios), MAX_CPU_RATIO,
-                baseline="Serf", samples=ratios, details=f"{rates[0]:.0f} wakeups per second, Serf {rates[1]:.0f}")]
+    bench.build("muster", "muster-dev", "scripted_members")
+    nodes, few, many = bench.size((11, 10, 1000), (3, 4, 20))
+    meters: dict[str, Meter] = {}
+    scraped: list[Api] = []
+    with contextlib.ExitStack() as stack:
+        def start_cluster(name: str, daemon: object = None) -> list[int]:
+            cluster = stack.enter_context(Cluster([app("/web", nodes)], nodes=nodes, build=bench.build_dir, daemon=daemon))
+            cluster.wait_for_members()
+            pids = [node["pid"] for node in cluster.listing()["nodes"]]
+            meters[name] = process_meter(pids)
+            scraped.extend(map(cluster.api, cluster.nodes))
+            return pids
+
+        if MEMBERS_ROW in wanted:
+            for name, members in (("few", few), ("many", many)):
+                real = stack.enter_context(scripted_cluster(bench, members))
+                meters[name] = control_thread_meter([node.pid for node in real])
+                scraped.extend(node.api for node in real)
+        daemons = start_cluster("muster") if wanted & {SERF_ROW, RELEASE_ROW} else []
+        if RELEASE_ROW in wanted:
+            start_cluster("release", release)
+        if SERF_ROW in wanted:
+            bench.install_peers()
+            meters["serf"] = process_meter(stack.enter_context(serf_agents(daemons)))
+        shares = cpu_percentages(bench, meters, scraped)
+
+    def row(name: str, figure: str, measured: str, compared: str, baseline: str, target: float) -> Any:
+        ratios = [ours / theirs for ours, theirs in zip(shares[measured], shares[compared])]
+        return Row(name, figure, f"{statistics.median(shares[measured]):.3f} %", f"{statistics.median(shares[compared]):.3f} %",
+                   statistics.median(ratios), target, baseline=baseline, samples=ratios)
+
+    per_node = f"idle CPU per node, {nodes} nodes, with scrapes"
+    comparisons = {SERF_ROW: (per_node, "muster", "serf", "Serf", MAX_SERF_RATIO),
+                   RELEASE_ROW: (per_node, "muster", "release", RELEASE_BASELINE, MAX_RELEASE_RATIO),
+                   MEMBERS_ROW: (f"idle CPU of the control thread, {many:,} members", "many", "few", f"{few} members", MAX_MEMBERS_RATIO)}
+    return [row(name, *comparisons[name]) for name in ROWS if name in wanted]
