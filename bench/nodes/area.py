@@ -60,7 +60,7 @@ def has_idle_time() -> bool:
 
 def start_daemons(bench: Any, nodes: list[Node]) -> dict[str, float]:
     """Returns the start time of each daemon by its address."""
-    started = {}
+    started: dict[str, float] = {}
     for node in nodes:
         if not bench.short and not poll(has_idle_time, MAX_START_PAUSE, interval=0):
             raise RuntimeError(f"the cores stay busy with {len(started)} daemons; stop other work, or lower MUSTER_NODES")
