@@ -1497,7 +1497,7 @@ components:
                 type: string
 
     DirectReturn:
-      description: How this node handles new connections of outside clients. Present only if the VIP has the option `direct_return`.
+      description: How this node handles new connections of outside clients.
       type: object
       required: [mode]
       properties:
@@ -1551,7 +1551,9 @@ components:
         canary_percent:
           description: Share of the canary; 0 if there is only a standby. Present only if a task has a canary label.
           type: integer
-        direct_return: {$ref: "#/components/schemas/DirectReturn"}
+        direct_return:
+          description: Present only if the VIP has the option `direct_return`.
+          $ref: "#/components/schemas/DirectReturn"
         affinity_seconds:
           description: Session affinity timeout; 0 if affinity is off.
           type: integer
@@ -1934,7 +1936,9 @@ components:
         canary_percent:
           description: Share of the canary; 0 if there is only a standby. Present only if a task has a canary label.
           type: integer
-        direct_return: {$ref: "#/components/schemas/DirectReturn"}
+        direct_return:
+          description: Present only if the VIP has the option `direct_return`.
+          $ref: "#/components/schemas/DirectReturn"
         backends:
           description: Backends and other tasks.
           type: array

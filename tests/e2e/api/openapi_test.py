@@ -61,6 +61,8 @@ upstreams = []
 RARE_KEYS = {f"VipSummary.backend.{flag}" for flag in ("ejected", "starting", "standby", "pending", "last_resort")}
 RARE_KEYS.add("Backend.host_endpoint")  # see docker/docker_test.py
 RARE_KEYS |= {f"{schema}.policy_note" for schema in ("Vip", "VipSummary", "VipReport")}  # see lb/balancing_test.py
+RARE_KEYS |= {"Vip.direct_return", "VipReport.direct_return"}  # see routing/relay_diagnosis_test.py
+RARE_KEYS |= {f"DirectReturn.{key}" for key in ("mode", "reason", "message", "node")}
 RARE_KEYS |= {f"Networks.restart.{key}" for key in ("address", "container", "reachable")}  # see network_changes_test.py
 
 
