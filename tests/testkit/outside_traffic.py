@@ -118,16 +118,16 @@ class Clients(EventLoop):
 
     # Open connections
 
-    def open(self, senders: int = 80, receivers: int = 20) -> None:
-        """Opens connections. Senders send periodically. Receivers only acknowledge data, except during broken()."""
-        async def open_one(is_sender: bool) -> None:
+    def open(self, senders: int = 80, receivers: int = 20, idle: int = 0) -> None:
+        """Opens connections. Senders send periodically, receivers acknowledge data, and idle ones are silent. All send during broken()."""
+        async def open_one(role: str) -> None:
             connection = await asyncio.wait_for(self._connect(), LIMIT)
             self.connections.append(connection)
             self._spawn(self._read(connection))
-            self._spawn(self._write(connection, is_sender))
+            self._spawn(self._write(connection, role))
 
         async def open_all() -> None:
-            await asyncio.gather(*(open_one(number < senders) for number in range(senders + receivers)))
+            await asyncio.gather(*map(open_one, ["sender"] * senders + ["receiver"] * receivers + ["idle"] * idle))
 
         self._call(open_all())
 
@@ -170,11 +170,11 @@ class Clients(EventLoop):
             except OSError as error:
                 connection.error = "reset" if isinstance(error, (ConnectionResetError, BrokenPipeError)) else repr(error)
 
-    async def _write(self, connection: Connection, is_sender: bool) -> None:
-        if not is_sender:
+    async def _write(self, connection: Connection, role: str) -> None:
+        if role == "receiver":
             connection.writer.write(b"push\n")
         while not connection.writer.is_closing():
-            if is_sender or connection.sent_round < self._round:
+            if role == "sender" or connection.sent_round < self._round:
                 connection.sent_round = self._round
                 connection.writer.write(b"%d\n" % self._round)
             await asyncio.sleep(MESSAGE_INTERVAL)

@@ -121,11 +121,11 @@ def test_open_connections_survive_a_restart_and_a_change_of_driver(site):
 
 
 def test_connection_to_a_local_task_survives_a_conntrack_flush(site):
-    """Such a connection is not masqueraded, so the task still recognizes it."""
+    """Such a connection is not masqueraded, so the task still recognizes it. It must be idle: a flush breaks it if the task sends first."""
     two = site.nodes[1]
     route_through(site, two)
     with Clients(site.client, site.vips["local"]) as clients:
-        clients.open(senders=16, receivers=0)
+        clients.open(senders=0, receivers=0, idle=16)
         two.sh("conntrack -F")
         assert clients.broken() == []
         assert len(marked_connections(two, CLIENT)) == 16
@@ -136,7 +136,7 @@ def test_inside_clients_are_not_treated_as_outside_clients(site):
     container = site.add_container(two, PRIVATE_PREFIX)
     with Clients(two, site.vips["local"]) as on_host, Clients(container, site.vips["local"]) as in_container:
         for clients in (on_host, in_container):
-            clients.open(senders=5, receivers=0)
+            clients.open(senders=0, receivers=0, idle=5)
         two.sh("conntrack -F")
         assert on_host.broken() == in_container.broken() == []
         assert marked_connections(two, two.address) == marked_connections(two, container.address) == []
@@ -146,7 +146,7 @@ def test_bridge_container_within_the_outside_ranges_survives_a_conntrack_flush(s
     two = site.nodes[1]
     container, _ = site.add_bridge_container(two, 31099)
     with Clients(container, site.vips["local"]) as clients:
-        clients.open(senders=5, receivers=0)
+        clients.open(senders=0, receivers=0, idle=5)
         two.sh("conntrack -F")
         assert clients.broken() == []
 
