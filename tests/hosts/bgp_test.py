@@ -12,7 +12,7 @@ def test_announcement_follows_the_daemon_and_a_stopped_bird_is_reported(site):
     node, router = site.add_host(), site.add_host()
     for host in (node, router):
         host.install("bird2")
-    router.write("/etc/bird/bird.conf", documented_file("bird.conf of the router").replace("10.71.0.", "10.0.0."))
+    router.write("/etc/bird/bird.conf", documented_file("router-bird.conf").replace("10.71.0.", "10.0.0."))
     router.sh("systemctl restart bird")
     node.install_muster(CONFIG)
     node.sh("echo 1 >/proc/sys/net/ipv4/ip_forward; echo BIRD_ARGS=-R >>/etc/bird/envvars; systemctl restart bird")

@@ -10,7 +10,6 @@ from testkit.certificates import self_signed
 from testkit.programs import program
 
 DOCS = SOURCE / "docs"
-PRODUCTION_FILES = re.findall(r"```toml\n(.*?)```", (DOCS / "guides/production.md").read_text(), re.S)
 
 
 def test_index_lists_every_page():
@@ -29,10 +28,9 @@ def test_alerts_page_lists_every_rule():
     assert not changes, "\n".join(["docs/reference/alerts.md does not match deploy/alerts.yml. Change these rows:", *changes])
 
 
-@pytest.mark.parametrize("role", ["observer", "other node"])
+@pytest.mark.parametrize("role", ["observer", "node"])
 def test_production_configuration_is_valid(directory, role):
-    observer, other = PRODUCTION_FILES
-    text = observer if role == "observer" else other
+    text = (SOURCE / f"examples/production/{role}.toml").read_text()
     muster = program("muster")
     for name in ("gossip.key", "signing.key", "password", "marathon-password"):
         (directory / name).write_text(run(muster, "keys", "new", check=True).stdout)

@@ -42,10 +42,9 @@ def code_blocks(page: str, language: str) -> list[str]:
     return re.findall(f"```{language}\n(.*?)```", (SOURCE / "docs" / page).read_text(), re.S)
 
 
-def page_settings(page: str) -> list[Settings]:
-    """Returns the page's configuration files, with the cluster's paths and node addresses."""
-    return [flatten(tomllib.loads(re.sub(r"10\.0\.0\.1(\d)", r"10.66.0.\1", block).replace("/etc/muster", FILES)))
-            for block in code_blocks(page, "toml")]
+def parse_settings(config: str) -> Settings:
+    """Returns a documented configuration, with the cluster's paths and node addresses."""
+    return flatten(tomllib.loads(re.sub(r"10\.0\.0\.1(\d)", r"10.66.0.\1", config).replace("/etc/muster", FILES)))
 
 
 class Installation:
@@ -131,7 +130,7 @@ def basic_installation(apps: list[dict[str, Any]], **options: Any) -> Iterator[I
     require_programs("ss")
     with Cluster(apps, **options) as cluster:
         installation = Installation(cluster, "basics/cluster.md")
-        settings, = page_settings(installation.page)
+        settings, = map(parse_settings, code_blocks(installation.page, "toml"))
         for node in cluster.nodes:
             installation.correct_settings[node] |= settings | {"mesos.masters": ["http://10.66.0.250:5050"]}
         yield installation
@@ -214,7 +213,7 @@ def production_installation() -> Iterator[Installation]:
         keys = {node: run(MUSTER, "keys", "new", check=True).stdout for node in (1, 2)}
         common = {"gossip.publishers": [run(MUSTER, "keys", "public", input=key, check=True).stdout.strip() for key in keys.values()],
                   "dns.upstreams": [SERVERS]}
-        observer, other = page_settings(installation.page)
+        observer, other = (parse_settings((SOURCE / f"examples/production/{role}.toml").read_text()) for role in ("observer", "node"))
         observer |= {"mesos.masters": [f"https://{SERVERS}:5050"], "marathon.urls": [f"https://{SERVERS}:8080"]}
         for section in ("mesos", "marathon"):
             observer |= {f"{section}.cert_file": f"{FILES}/client.pem", f"{section}.key_file": f"{FILES}/client.key"}

@@ -223,7 +223,7 @@ class Site(Overlay):
     def router_bird(self, hold_seconds: int = 30) -> contextlib.AbstractContextManager[object]:
         """Runs the manual's BIRD router. Shorter timers speed up the detection of a dead node, and its return."""
         timers = f"hold time {hold_seconds}; error wait time 1, 2;"
-        return bird(self.router, self.directory, documented_file("bird.conf of the router").replace("local as", f"{timers} local as"))
+        return bird(self.router, self.directory, documented_file("router-bird.conf").replace("local as", f"{timers} local as"))
 
     def start_bird(self, node: Node) -> None:
         stack = contextlib.ExitStack()

@@ -141,12 +141,9 @@ def router_master(overlay: Overlay) -> contextlib.AbstractContextManager[object]
         return contextlib.closing(mesos.StubMaster(mesos.state(agents, master=f"{ROUTER}:5050"), (ROUTER, 5050)))
 
 
-def documented_file(title: str) -> str:
-    """Returns the block of docs/guides/routing.md whose first line is a comment with this title, with the addresses of the testkit."""
-    page = (SOURCE / "docs/guides/routing.md").read_text().replace("10.0.0.", "10.71.0.")
-    block = re.search(rf"^```\w+\n([#!] {re.escape(title)}\n.*?)^```", page, re.MULTILINE | re.DOTALL)
-    assert block, f"docs/guides/routing.md has no block {title}"
-    return block[1]
+def documented_file(name: str) -> str:
+    """Returns a file of examples/bgp. Its name and contents have the addresses of the testkit."""
+    return (SOURCE / "examples/bgp" / name.replace("10.71.0.", "10.0.0.")).read_text().replace("10.0.0.", "10.71.0.")
 
 
 Bird = contextlib.AbstractContextManager[subprocess.Popen[Any]]

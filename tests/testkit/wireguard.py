@@ -1,4 +1,4 @@
-"""The commands and files of docs/guides/encryption.md, and hosts in network namespaces that follow that guide."""
+"""The commands of docs/guides/encryption.md, the files of examples/wireguard, and hosts in network namespaces that follow that guide."""
 
 import contextlib
 import pathlib
@@ -21,6 +21,9 @@ def guide_commands(step: int) -> str:
 
 
 def guide_file(path: str) -> str:
+    """Returns the contents that the guide prescribes for this path on a host."""
+    if path != MUSTER_FILE:
+        return (SOURCE / "examples/wireguard" / pathlib.Path(path).name).read_text()
     return re.findall(rf"^```\w+\n# {re.escape(path)}\n(.*?)^```", GUIDE, re.M | re.S)[0]
 
 

@@ -1,10 +1,9 @@
-"""The examples of docs/guides/stateful.md, with Debian's PostgreSQL, Patroni and HAProxy. No acknowledged row may be lost."""
+"""examples/postgresql and examples/patroni, with Debian's PostgreSQL, Patroni and HAProxy. No acknowledged row may be lost."""
 
 import contextlib
 import json
 import os
 import pathlib
-import re
 import shutil
 import signal
 import sys
@@ -16,7 +15,6 @@ from testkit import SOURCE, require_programs, run, skip, wait_until
 from testkit.cluster import Cluster
 from testkit.programs import background
 
-GUIDE = (SOURCE / "docs/guides/stateful.md").read_text()
 MASTER = "10.66.0.250:5050"
 AS_POSTGRES = "setpriv --reuid=postgres --regid=postgres --clear-groups"  # muster-dev ignores an app's user
 # Prints each acknowledged row. It keeps its connection until that fails, and has no timeout on it.
@@ -34,10 +32,8 @@ while True:
 """
 
 
-def example(text):
-    """Returns the guide's only code block that contains the text."""
-    block, = (block for block in re.findall(r"(?ms)^```\w*\n(.*?)^```", GUIDE) if text in block)
-    return block
+def example(path):
+    return (SOURCE / "examples" / path).read_text()
 
 
 def vip(name):
@@ -92,7 +88,7 @@ def test_postgresql_moves_with_its_volume(directory, binaries):
     run(*AS_POSTGRES.split(), binaries / "initdb", "--no-sync", "--auth=trust", "--locale=C", data, cwd="/", check=True)
     (data / "pg_hba.conf").write_text("host all all all trust\n")
     (data / "postgresql.auto.conf").write_text("dynamic_shared_memory_type = mmap\n")  # a killed server would leave files in /dev/shm
-    app = json.loads(example('"external"').replace("/usr/lib/postgresql/15/bin", str(binaries)))
+    app = json.loads(example("postgresql/db.json").replace("/usr/lib/postgresql/15/bin", str(binaries)))
     app["cmd"] = app["cmd"].replace("exec", f"exec unshare --ipc {AS_POSTGRES}").replace("data/pg", str(data))
     app["unreachableStrategy"]["inactiveAfterSeconds"] = 0
     with Cluster([app]) as cluster:
@@ -121,10 +117,10 @@ def test_clients_follow_a_patroni_switchover(directory, binaries):
                            "parameters": {"unix_socket_directories": "", "dynamic_shared_memory_type": "mmap"},
                            "pg_hba": ["host all,replication all all trust"],
                            "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}}}}))
-    (directory / "pg-router.cfg").write_text(example("server-template"))
-    patroni = json.loads(example("exec patroni").replace("exec", f"exec unshare --ipc {AS_POSTGRES}")
+    (directory / "pg-router.cfg").write_text(example("patroni/pg-router.cfg"))
+    patroni = json.loads(example("patroni/pg.json").replace("exec", f"exec unshare --ipc {AS_POSTGRES}")
                          .replace("/etc/patroni/config", f"{directory}/$(hostname)"))
-    router = json.loads(example("exec haproxy").replace("/etc", str(directory)))
+    router = json.loads(example("patroni/pg-router.json").replace("/etc", str(directory)))
     etcd = ("etcd", f"--data-dir={directory}/etcd", "--listen-client-urls=http://10.66.0.1:2379", "--advertise-client-urls=http://10.66.0.1:2379")
     with Cluster([patroni | {"instances": 0}, router]) as cluster, cluster.background(1, *etcd):
         def servers(target):
@@ -139,7 +135,7 @@ def test_clients_follow_a_patroni_switchover(directory, binaries):
 
         cluster.dev("scale", "/pg", patroni["instances"])
         wait_until(lambda: len(cluster.sh(1, "dig +short pg.marathon.mesos").split()) == 3, "DNS lists all instances")
-        libpq = cluster.sh(1, example("PGHOST") + "echo host=$PGHOST port=$PGPORT target_session_attrs=$PGTARGETSESSIONATTRS").strip()
+        libpq = cluster.sh(1, example("patroni/libpq.env") + "echo host=$PGHOST port=$PGPORT target_session_attrs=$PGTARGETSESSIONATTRS").strip()
         old, = wait_until(lambda: query(cluster, 1, libpq, "select inet_server_addr()"), "Patroni elects a primary")
         new = wait_for_roles(old)
         with writers(cluster, 2, libpq, vip("rw")):

@@ -1,4 +1,4 @@
-"""certbot and lego obtain and renew certificates with the commands of docs/guides/edge.md, while an edge node answers the challenges.
+"""certbot and lego obtain and renew certificates with the commands of examples/acme, while an edge node answers the challenges.
 
 The clients run on the edge node, where HAProxy has port 80, and keep their files in the test's directory.
 """
@@ -23,11 +23,11 @@ require_programs("haproxy", "pebble", "pebble-challtestsrv", "certbot", "lego", 
 
 
 def documented_command(name, subcommand):
-    """Returns the command of docs/guides/edge.md that runs this program with sudo and has this subcommand."""
-    for line in (SOURCE / "docs/guides/edge.md").read_text().replace("\\\n", " ").splitlines():
+    """Returns the command of the program's page that runs it with sudo and has this subcommand."""
+    for line in (SOURCE / f"examples/acme/{name}.md").read_text().replace("\\\n", " ").splitlines():
         if line.startswith(f"sudo {name} ") and subcommand in (command := shlex.split(line, comments=True)):
             return command[1:]
-    raise LookupError(f"docs/guides/edge.md has no command `{name} {subcommand}`")
+    raise LookupError(f"examples/acme/{name}.md has no command `{name} {subcommand}`")
 
 
 class Host:

@@ -1,7 +1,6 @@
-"""The HAProxy and nginx configurations in docs/guides/edge.md expose a VIP, and need no reload when its backends change."""
+"""The HAProxy and nginx configurations in examples/proxies expose a VIP, and need no reload when its backends change."""
 
 import pathlib
-import re
 import subprocess
 import sys
 
@@ -72,8 +71,8 @@ def proxy(request, cluster, certificate, module_directory):
 
 def configure(name, directory):
     """Writes the documented configuration, and returns the command that runs the proxy in the foreground."""
-    blocks = re.findall(rf"```{name}\n(.*?)```", (SOURCE / "docs/guides/edge.md").read_text(), re.S)
-    documented = next(text for text in blocks if "l4lb.thisdcos.directory" in text).replace(f"/etc/{name}/certs", str(directory / "certs"))
+    example, = (SOURCE / "examples/proxies").glob(f"{name}.*")
+    documented = example.read_text().replace(f"/etc/{name}/certs", str(directory / "certs"))
     path = directory / f"{name}.conf"
     if name == "haproxy":
         defaults = pathlib.Path("/etc/haproxy/haproxy.cfg").read_text().split("\ndefaults\n", 1)[1]

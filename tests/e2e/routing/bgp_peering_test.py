@@ -1,4 +1,4 @@
-"""The router configurations and local settings of docs/guides/routing.md, which the cases read from that page."""
+"""The router configurations and local settings in examples/bgp."""
 
 import contextlib
 import os
@@ -50,7 +50,7 @@ def run_node_bird(node, *bird_options):
 
 
 def bird_router(site):
-    return bird(site.switch, site.directory, documented_file("bird.conf of the router"))
+    return bird(site.switch, site.directory, documented_file("router-bird.conf"))
 
 
 @contextlib.contextmanager
@@ -59,7 +59,7 @@ def frr_router(site):
     if not (FRR / "complete").exists():
         skip("FRR is not unpacked; run: deploy/install-deps --unpack build/frr frr")
     directory, log_path = site.directory, site.directory / "frr.log"
-    (directory / "bgpd.conf").write_text(documented_file("frr.conf of the router"))
+    (directory / "bgpd.conf").write_text(documented_file("router-frr.conf"))
     (directory / "group").write_text("root:x:0:\nfrrvty:x:999:root\n")
     options = "-u root -g root -P 0 --log stdout"
     script = f"""mount --bind {directory}/group /etc/group; mount -t tmpfs none /run; mount -t tmpfs none /var/tmp; mkdir /run/frr
@@ -134,7 +134,7 @@ def test_local_settings_add_a_password_bfd_and_multihop(site):
     site.switch.ip("address add 10.72.0.254/24 dev port1")
     node.ip("address add 10.72.0.1/24 dev eth0", f"address add {node.address}/32 dev eth0", f"address del {node.address}/24 dev eth0",
             "route replace default via 10.72.0.254", f"route replace {ROUTER} via 10.72.0.254 src {node.address}")
-    router = documented_file("bird.conf of the router").replace("export all", "export where source = RTS_BGP").replace(
+    router = documented_file("router-bird.conf").replace("export all", "export where source = RTS_BGP").replace(
         f"neighbor range 10.71.0.0/24 as {NODE_AS};",
         f'neighbor {node.address} as {NODE_AS}; multihop; source address {ROUTER}; password "change-me"; bfd on;')
     with bird(site.switch, site.directory, router + "protocol bfd {} protocol direct { ipv4; ipv6; }"), run_node_bird(node) as process:
@@ -149,7 +149,7 @@ def test_link_local_peer_learns_both_families(site):
     node, peer = site.node, "fe80::fe%eth0"
     node.configure(CONFIG + BGP_CONFIG.replace(ROUTER, peer) + VIP, LB)
     node.reload()
-    router = documented_file("bird.conf of the router").replace(f"range 10.71.0.0/24 as {NODE_AS};", f'range fe80::/64 as {NODE_AS}; interface "port1";')
+    router = documented_file("router-bird.conf").replace(f"range 10.71.0.0/24 as {NODE_AS};", f'range fe80::/64 as {NODE_AS}; interface "port1";')
     with bird(site.switch, site.directory, router.replace("ipv4 { import", "ipv4 { extended next hop on; import")), run_node_bird(node):
         wait_for_traffic(site)
         assert ":" in next_hops(site.switch, SUBNET)[0]

@@ -26,7 +26,7 @@ def site():
     with Overlay(2, start=False) as site, contextlib.ExitStack() as stack:
         site.client = make_router(site)
         stack.enter_context(router_master(site))
-        stack.enter_context(bird(site.switch, site.directory, documented_file("bird.conf of the router")))
+        stack.enter_context(bird(site.switch, site.directory, documented_file("router-bird.conf")))
         site.listener = stack.enter_context(site.nodes[1].listen(PORT))
         site.listener.setblocking(False)
         for node in site.nodes:

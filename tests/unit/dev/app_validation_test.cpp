@@ -136,7 +136,7 @@ TEST_CASE("invalid values in fields that earlier releases ignored do not prevent
 TEST_CASE("Marathon accepts every example file") {
   unsigned files = 0;
   for (const auto& entry :
-       fs::directory_iterator{fs::path{muster::testing::source_dir()} / "examples"}) {
+       fs::recursive_directory_iterator{fs::path{muster::testing::source_dir()} / "examples"}) {
     if (entry.path().extension() != ".json") continue;
     ++files;
     std::ifstream file{entry.path()};
@@ -161,5 +161,5 @@ TEST_CASE("Marathon accepts every complete definition in the manual") {
       for (const std::string& warning : read(definition).warnings) FAIL_CHECK(warning);
     }
   }
-  CHECK(definitions >= 9);
+  CHECK(definitions >= 7);
 }
