@@ -41,7 +41,7 @@ RUNTIME_OBSERVATIONS = {
     "other firewall rules": "iptables-save | grep site-rule; iptables -S | grep ^-P",
     "unreachable routes": "ip -4 route show table all type unreachable proto kernel",
 }
-# docs/guides/operations.md lists the same exceptions.
+# The manual has these exceptions in docs/guides: operations.md, resolver.md and docker.md.
 INTENDED_DIFFERENCES = {
     ("installation", "resolver's process"),
     ("installation", "unreachable routes"),
