@@ -2,7 +2,7 @@
 
 import pytest
 
-from testkit import mentions, run
+from testkit import SOURCE, mentions, run
 from testkit.hosts import CONFIG_FILE, MESOS_CONFIG
 from testkit.lan import BACKEND, DNS_SERVER, OTHER_DNS_SERVER, SERVER_NAME, WEB_NAME
 from testkit.resolvers import MANAGERS, RESOLVED_DROP_IN, check_external_names, copy_release
@@ -139,7 +139,8 @@ def test_local_dnsmasq_is_monitored_on_request(host):
     host.write(CONFIG_FILE, config + "monitor_resolver = true\n")
     host.sh("systemctl reload muster")
     host.wait_until(lambda: resolver_problems(host), "the missing dnsmasq is reported")
-    host.sh(f"systemd-run dnsmasq --no-daemon --no-resolv --server={DNS_SERVER} --server=/mesos/thisdcos.directory/127.0.0.1#8053")
+    host.write("/run/dnsmasq.conf", (SOURCE / "examples/dns-servers/dnsmasq.conf").read_text())
+    host.sh(f"systemd-run dnsmasq --no-daemon --no-resolv --server={DNS_SERVER} --conf-file=/run/dnsmasq.conf")
     host.wait_until_healthy()
     host.sh("muster resolv check")
 

@@ -105,7 +105,7 @@ def test_switch_steps_make_the_vip_reachable(daemon):
         if command[:1] == ["ip"]:
             run(*command, check=True)
         elif command[-1:] == ["muster"]:
-            start(daemon, code_block("toml", "198.51.100.3"))
+            start(daemon, (SOURCE / "examples/dcos/muster.toml").read_text())
     daemon.wait_until(lambda: run("curl", "-s", "-m", "3", "http://web.marathon.l4lb.thisdcos.directory/").stdout == "web", "the VIP responds")
     wait_until_ready(daemon)
     run(MUSTER, "trace", "web:80", check=True)

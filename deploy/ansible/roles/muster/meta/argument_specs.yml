@@ -20,7 +20,7 @@ argument_specs:
         description: Contents of muster.toml. Keys with the value null are omitted.
       muster_config_overrides:
         type: dict
-        description: Settings of a group or host, which are merged recursively into I(muster_config).
+        description: Settings of a group or host, which are merged recursively into I(muster_config). The value null removes a key.
       muster_secrets:
         type: dict
         no_log: true
