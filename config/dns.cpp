@@ -248,8 +248,8 @@ void read_dns(Section dns, Config::Dns& out) {
                });
   dns.integer("ttl_seconds", 0, 86400, out.ttl_seconds, {"TTL of authoritative records"});
   dns.boolean("bypass_conntrack", out.bypass_conntrack,
-              {"Exempt UDP queries on loopback from connection tracking. The firewall must accept "
-               "all loopback traffic, and NAT rules no longer apply to these queries"});
+              {"Exempt UDP queries on loopback from connection tracking. Check the [firewall "
+               "requirements](dns-server.md#conntrack) first"});
   dns.boolean("monitor_resolver", out.monitor_resolver,
               {"Report if the host's programs cannot resolve cluster names, even without `muster "
                "resolv install`",

@@ -8,9 +8,9 @@ namespace muster::config {
 
 void read_node(Section node, Config::Node& out) {
   node.each_text("address", "one IPv4 and/or one IPv6 address of this node",
-                 {"Node address, or one per IP family. Also the source of local VIP connections",
-                  "source address of the route to `gossip.join` or a master; for VIP connections, "
-                  "the local Mesos agent's or master's"},
+                 {"[Node address](configuration.md#node-address), or one per IP family. Also the "
+                  "source of local VIP connections",
+                  "detected"},
                  [&](const std::string& text) {
                    const auto address = IpAddress::parse(text);
                    if (!address || !address->is_unicast()) return false;
