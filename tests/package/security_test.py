@@ -27,10 +27,10 @@ def run(*command, **options):
 
 
 def model():
-    text = " ".join((SOURCE / "docs/reference/threat-model.md").read_text().split())
+    text = " ".join(word for page in ("docs/reference/threat-model.md", "SECURITY.md") for word in (SOURCE / page).read_text().split())
     claims = re.findall(r"^([^#].*) \| (.*)$", (SOURCE / "tests/package/threat_model_tests.txt").read_text(), re.M)
     unknown = [threat for threat, _ in claims if f"**{threat}" not in text and f"# {threat}" not in text]
-    check("threat_model_tests.txt: each threat is in docs/reference/threat-model.md", not unknown, unknown)
+    check("threat_model_tests.txt: each threat is in docs/reference/threat-model.md or SECURITY.md", not unknown, unknown)
     named = [name for _, name in claims]
     tests = " ".join(path.read_text(errors="replace") for path in (SOURCE / "tests").rglob("*") if path.suffix in (".cpp", ".cmake", ".py"))
     tests = re.sub(r'"\s*\n?\s*"', "", tests)
