@@ -29,11 +29,7 @@ stale
 | `dns.a` | stale |
 | `dns.a-echo` | The kernel. |
 """
-SUMMARY = """<!-- begin bench/report -->
-stale
-<!-- end bench/report -->
-
-| Measurement | muster | Baseline | Baseline's figure |
+SUMMARY = """| Measurement | muster | Baseline | Baseline's figure |
 |---|---|---|---|
 | A query <!-- dns.a-echo --> | stale | stale | stale |
 """
@@ -180,8 +176,20 @@ def test_plot_draws_all_series_on_one_scale_from_zero(tmp_path):
 def test_summary_has_the_figures_without_targets(tmp_path):
     assert report(tmp_path, [*DNS, MEMORY])[0] == 0
     summary = (tmp_path / "summary.md").read_text()
-    assert "stale" not in summary and "two CPUs" in summary
+    assert "stale" not in summary and "two CPUs" in (tmp_path / "page.md").read_text()
     assert "| A query <!-- dns.a-echo --> | 4 µs | UDP echo | 2 µs |" in summary
+
+
+def test_readme_shows_peers_ratios_and_the_fault_matrix(tmp_path):
+    readme = tmp_path / "readme.md"
+    readme.write_text("| Measurement | muster | Compared with |\n|---|---|---|\n| Query <!-- dns.a --> | | |\n"
+                      "| Broken <!-- faults.entry-node-dead --> | | |\n\n"
+                      "| Measurement | Ratio |\n|---|---|\n| Query <!-- dns.a --> | |\n| Other <!-- dns.other --> | |\n")
+    assert report(tmp_path, [DNS[0] | {"baseline": "Knot 3, with a helper"}], "--partial", "--readme", readme)[0] == 0
+    text = readme.read_text()
+    assert "| 4 µs | Knot 3: 8 µs |" in text and "dns.a --> | 0.50 |" in text and "dns.other --> | not measured |" in text
+    broken, total = re.search(r"entry-node-dead --> \| (\d+) of (\d+) \|", text).groups()
+    assert re.search(rf"^\| entry-node-dead .* {broken}/{total} open", (SOURCE / "tests/chaos/README.md").read_text(), re.M)
 
 
 @pytest.mark.parametrize("muster, peer, fields, shown", [
