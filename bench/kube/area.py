@@ -93,6 +93,8 @@ def compare_idle_cost(bench: Any, muster: Muster, peers: list[KubeProxy], result
 
 def compare_packet_paths(bench: Any, topology: Topology, musters: dict[str, Muster], peers: list[KubeProxy], results: Results) -> None:
     proxies: list[Proxy] = [*musters.values(), *peers]
+    for muster in musters.values():
+        muster.wait_for_masquerading_hook()
     for name, workload in packet_path.WORKLOADS.items():
         if is_selected(bench, name):
             series = dict(zip(proxies, packet_path.measure(bench, topology, proxies, workload)))

@@ -17,6 +17,7 @@ from testkit import mesos, run, wait_until
 from testkit.mesos_stream import StreamingMaster, task
 
 IDLE_SECONDS, IDLE_CPU_SHARE = 0.1, 0.05
+REMOTE_AGENTS = [*BACKEND_HOSTS, SPARE_HOST]
 
 
 class Proxy(abc.ABC):
@@ -80,10 +81,20 @@ class Proxy(abc.ABC):
 
 
 def mesos_task(service: int, host: str, generation: int = 0) -> dict[str, Any]:
-    agent = [*BACKEND_HOSTS, SPARE_HOST].index(host)
+    return task_on_agent(service, REMOTE_AGENTS.index(host), host, generation)
+
+
+def local_container_task(service: int, node: Node) -> dict[str, Any]:
+    """A backend in the node's own container gives muster's table its masquerading hook, as on any agent that serves containers."""
+    result = task_on_agent(service, len(REMOTE_AGENTS), node.container_address)
+    result["discovery"]["ports"]["ports"][0]["labels"]["labels"].append({"key": "network-scope", "value": "container"})
+    return result
+
+
+def task_on_agent(service: int, agent: int, address: str, generation: int = 0) -> dict[str, Any]:
     ids = {"task_id": {"value": f"app{service}.{agent}-{generation}"}, "agent_id": {"value": mesos.agent_id(agent)}}
     ports = [mesos.port(backend_port(service), "%s:%d" % vip_of(service))]
-    return task(0, 1) | ids | {"name": f"app{service}", "resources": [], "statuses": [mesos.status(host, **ids)],
+    return task(0, 1) | ids | {"name": f"app{service}", "resources": [], "statuses": [mesos.status(address, **ids)],
                                "discovery": {"visibility": "FRAMEWORK", "name": f"app{service}", "ports": {"ports": ports}}}
 
 
@@ -95,8 +106,10 @@ class Muster(Proxy):
         self.program = program
         self.generation = 0  # Mesos never reuses a task ID
         tasks = [mesos_task(service, host) for service in range(services) for host in BACKEND_HOSTS]
+        tasks.append(local_container_task(services, node))  # an additional service, which gets no connections
+        cleanup.enter_context(node.container.listen(backend_port(services)))
         with node.host.entered():
-            self.master = StreamingMaster(("127.0.0.1", 5050), tasks, agent_addresses=[*BACKEND_HOSTS, SPARE_HOST])
+            self.master = StreamingMaster(("127.0.0.1", 5050), tasks, agent_addresses=[*REMOTE_AGENTS, node.address])
         cleanup.callback(self.master.close)
         cleanup.callback(self.stop)
 
@@ -105,6 +118,9 @@ class Muster(Proxy):
         daemon = Daemon(self.program, self.directory, '[lb]\ndriver = "nft"\n[control]\nsocket = ""\n', address=self.node.address)
         daemon.log.close()
         self.process = daemon.process
+
+    def wait_for_masquerading_hook(self) -> None:
+        wait_until(lambda: "chain postrouting" in self.node.host.sh("nft list chains ip"), "the node has its masquerading hook", detail=self.log)
 
     def set_spare_backend(self, service: int, present: bool) -> None:
         self.generation += present

@@ -31,6 +31,7 @@ def backend_port(service: int) -> int:
 class Node:
     name: str
     address: str
+    container_address: str
     host: NamedNamespace
     container: NamedNamespace
 
@@ -57,12 +58,12 @@ class Topology:
     def add_node(self, conntrack_events: bool) -> Node:
         number = len(self.nodes) + 1
         name, uplink, inner = f"node{number}", f"10.{number}.0", f"10.{number}.1"
-        node = Node(name, f"{uplink}.2", self.create_namespace(), self.create_namespace())
+        node = Node(name, f"{uplink}.2", f"{inner}.2", self.create_namespace(), self.create_namespace())
         node.host.ip(f"link add uplink type veth peer name {name} netns {self.backends.name}",
                      f"link add container type veth peer name eth0 netns {node.container.name}",
                      f"address add {node.address}/24 dev uplink", f"address add {inner}.1/24 dev container",
                      "link set uplink up", "link set container up", f"route add default via {uplink}.1")
-        node.container.ip(f"address add {inner}.2/24 dev eth0", "link set eth0 up", f"route add default via {inner}.1")
+        node.container.ip(f"address add {node.container_address}/24 dev eth0", "link set eth0 up", f"route add default via {inner}.1")
         self.backends.ip(f"address add {uplink}.1/24 dev {name}", f"link set {name} up", f"route add {inner}.0/24 via {node.address}")
         node.host.sysctl("net.ipv4.ip_forward", 1)
         if not conntrack_events:
