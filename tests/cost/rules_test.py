@@ -7,6 +7,7 @@ import contextlib
 import dataclasses
 import itertools
 import json
+import os
 
 import pytest
 
@@ -14,6 +15,7 @@ from testkit import wait_until
 from testkit.budgets import check_budget
 from testkit.cluster import Cluster, app
 from testkit.netns import Namespace
+from testkit.programs import program
 
 LB_CONFIG = '[lb]\ndriver = "nft"\n'
 NETWORK_CONFIG = '[network]\n[policy]\nmode = "enforce"\n'
@@ -117,6 +119,8 @@ def counted_paths(apps, config, *kinds):
 
 @pytest.fixture(scope="module")
 def paths():
+    plugin = program("muster-cni")
+    assert os.path.exists(plugin), f"{plugin} is missing, so the containers would get other networks and wrong budgets; build the target muster-cni"
     with counted_paths(HOST_APPS + CONTAINER_APPS, LB_CONFIG + NETWORK_CONFIG, "host", "container") as found:
         yield found
 
