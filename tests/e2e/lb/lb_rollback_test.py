@@ -117,6 +117,6 @@ def test_optional_rules_need_no_repair_after_a_rollback_or_an_upgrade(directory,
 
         assert "chain postrouting" not in list_table_after_running(MUSTER)
         with new_connections():
-            list_table_after_running(released)
+            assert "chain postrouting" in list_table_after_running(released)  # that release adds no hook later
             assert ("chain first_response" in list_table_after_running(MUSTER)) == (conntrack_events == 0)
         assert len(table_handles) == 1
