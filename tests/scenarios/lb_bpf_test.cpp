@@ -94,12 +94,16 @@ sockaddr_in6 v6(const std::string& address, std::uint16_t port) {
   return out;
 }
 
-/// Sends from a socket that is not connected; who answered, and where from.
 template <class Address>
-std::string ask_unconnected(int fd, const Address& to) {
+void send_unconnected(int fd, const Address& to) {
+  ::sendto(fd, "?", 1, 0, reinterpret_cast<const sockaddr*>(&to), sizeof to);
+}
+
+/// Returns the next response, with a remark if its source is not `to`.
+template <class Address>
+std::string receive_unconnected(int fd, const Address& to) {
   const timeval limit{.tv_sec = 5, .tv_usec = 0};
   ::setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-  ::sendto(fd, "?", 1, 0, reinterpret_cast<const sockaddr*>(&to), sizeof to);
   char buffer[256];
   Address from{};
   socklen_t size = sizeof from;
@@ -108,6 +112,12 @@ std::string ask_unconnected(int fd, const Address& to) {
   if (got < 0) return std::strerror(errno);
   const bool from_vip = std::memcmp(&from, &to, sizeof from) == 0;
   return std::string{buffer, static_cast<std::size_t>(got)} + (from_vip ? "" : " from elsewhere");
+}
+
+template <class Address>
+std::string ask_unconnected(int fd, const Address& to) {
+  send_unconnected(fd, to);
+  return receive_unconnected(fd, to);
 }
 
 TEST_CASE("on bpf scrapes skip the maps until the programs have balanced an app's connection") {
@@ -278,6 +288,24 @@ TEST_CASE("a connection that bpf has translated keeps its peer address with new 
   node.emplace(net.node, in_room(), "bpf");
   node->add(web(1));
   CHECK(attempt.socket->peer() == at("11.0.0.1:80"));
+}
+
+TEST_CASE("on bpf UDP responses still come from the VIP after the programs are replaced") {
+  MUSTER_NEEDS_BPF();
+  Topology net;
+  const auto server = net.serve("10.2.0.1:53");
+  const Task dns = task("1", {literal("11.0.0.1", 53, Protocol::udp)}, {"10.2.0.1:53"});
+  std::optional<Node> node{std::in_place, net.node, in_room(), "bpf"};
+  node->add(dns);
+  const Socket client = net.node.run([] { return Socket{::socket(AF_INET, SOCK_DGRAM, 0)}; });
+  const sockaddr_in vip = v4("11.0.0.1:53");
+  send_unconnected(client.fd(), vip);
+  REQUIRE(translated(net.node) == "0\n");
+  node.reset();
+  std::filesystem::remove(net.node.run([] { return *bpf::pin_folder("muster"); }) + "/about");
+  node.emplace(net.node, in_room(), "bpf");
+  node->add(dns);
+  CHECK(receive_unconnected(client.fd(), vip) == "10.2.0.1:53");
 }
 
 TEST_CASE("on bpf a VIP with a backend that does not answer is nftables' for a while") {

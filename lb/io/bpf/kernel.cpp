@@ -102,19 +102,24 @@ Errc errc_of(int error) {
   return error == -EPERM || error == -EACCES ? Errc::bpf_not_permitted : Errc::no_bpf;
 }
 
-/// Has `object` go by that map of connected sockets; one of another shape means nothing to it.
-void take_over(const UniqueFd& dialled, bpf_object* object) {
+/// The maps of earlier programs that describe open sockets. They are invalid if there were none.
+struct SocketMaps {
+  UniqueFd dialled;
+  UniqueFd flows;
+};
+
+/// Makes `object` use an earlier map as its map `name`, unless their layouts differ.
+void take_over(const UniqueFd& earlier, const char* name, bpf_object* object) {
   bpf_map_info info{};
   std::uint32_t size = sizeof info;
-  if (!dialled.valid() || ::bpf_obj_get_info_by_fd(dialled.get(), &info, &size) != 0) return;
-  bpf_map* const map = bpf_object__find_map_by_name(object, "dialled");
+  if (!earlier.valid() || ::bpf_obj_get_info_by_fd(earlier.get(), &info, &size) != 0) return;
+  bpf_map* const map = bpf_object__find_map_by_name(object, name);
   const bool same = info.type == bpf_map__type(map) && info.key_size == bpf_map__key_size(map) &&
                     info.value_size == bpf_map__value_size(map);
-  if (same) bpf_map__reuse_fd(map, dialled.get());
+  if (same) bpf_map__reuse_fd(map, earlier.get());
 }
 
-/// `dialled`: that of programs before these, if there were any.
-Result<Object> load(std::uint64_t cookie, const UniqueFd& dialled, std::string& detail) {
+Result<Object> load(std::uint64_t cookie, const SocketMaps& earlier, std::string& detail) {
   last_words.clear();
   libbpf_set_print(keep_words);
   bpf_object_open_opts options{};
@@ -135,7 +140,8 @@ Result<Object> load(std::uint64_t cookie, const UniqueFd& dialled, std::string& 
       return Errc::no_bpf;
     }
   }
-  take_over(dialled, object.get());
+  take_over(earlier.dialled, "dialled", object.get());
+  take_over(earlier.flows, "flows", object.get());
   const int error = bpf_object__load(object.get());
   if (error != 0) {
     detail = "the kernel rejected the BPF programs: " + words_of(error);
@@ -212,13 +218,13 @@ Result<Maps> attach(const std::string& table, const std::string& cgroup, std::st
   const auto place = find_place(table, cgroup, detail);
   if (!place) return place.error();
   if (auto there = adopt(*place)) return std::move(*there);
-  const UniqueFd dialled = dialled_before(table);
+  const SocketMaps earlier{.dialled = dialled_before(table), .flows = open_pin(*place, "flows")};
   const auto removed = unpin(table);
   if (!removed) {
     detail = place->folder + ": " + removed.error().message();
     return errc_of(-removed.error().value());
   }
-  const auto object = load(place->cookie, dialled, detail);
+  const auto object = load(place->cookie, earlier, detail);
   if (!object) return object.error();
   if (const int error = pin_all(*place, object->get())) {
     detail = "cannot attach the BPF programs to the cgroup and pin them in " + place->folder +
