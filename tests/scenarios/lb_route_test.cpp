@@ -194,16 +194,18 @@ TEST_CASE("disabled conntrack events are reported only by the guard that needs t
 
 TEST_CASE("unresponsive backends are detected even if conntrack events are disabled") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("enabling conntrack events requires nf_tables");
   const Topology net;
   const auto one = net.serve("10.2.0.1:8080");
   net.node.shell("sysctl -qw net.netfilter.nf_conntrack_events=0");
-  net.backends.shell(drop_packets_to("10.2.0.2"));
+  // The iptables guard has no short timeout for unanswered flows, so its backend refuses instead.
+  if (!on_iptables()) net.backends.shell(drop_packets_to("10.2.0.2"));
   BalancerOptions options;
   options.ipvs_scheduler = "wrr";  // wlc avoids the backend after one attempt, too few to eject it
   Node node{net.node, options};
   node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
   node.add(task("2", {literal("11.0.0.1", 80)}, {"10.2.0.2:8080"}));
+  // This guard cannot request events. The operator enables them without restarting the daemon.
+  if (on_iptables()) net.node.sysctl("net/netfilter/nf_conntrack_events", "1");
   CHECK(eventually([&] {
     net.client.run([] { connect_tcp(at("11.0.0.1:80"), std::chrono::milliseconds{1500}); });
     return node.metric("muster_lb_ejected_backends") == 1;

@@ -244,6 +244,11 @@ Result<Capabilities> IpvsDriver::open(const DriverConfig& config) {
       around->ejection_missing = watch.error().message();
     }
   }
+  // The subscription stays, so that detection resumes as soon as the operator enables the events.
+  if (!around->can_request_events && are_conntrack_events_off()) {
+    around->ejection_missing =
+        "net.netfilter.nf_conntrack_events is 0, but the iptables guard needs it to be 1";
+  }
   return Capabilities{.driver = "ipvs",
                       .syn_failover = false,
                       .syn_failover_missing =

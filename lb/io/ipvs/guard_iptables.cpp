@@ -16,7 +16,6 @@
 #include "lb/io/ipset/sets.hpp"
 #include "lb/io/ipvs/guards.hpp"
 #include "lb/io/ipvs/guards_parts.hpp"
-#include "lb/io/kernel/unanswered.hpp"
 
 namespace muster::lb::ipvs {
 namespace {
@@ -110,14 +109,7 @@ Result<Guard::Opened> IptablesGuard::open(const Layout& layout, bool check_only)
   }
   rules_ = std::make_unique<ipset::Rules>(helper_, ranges_of(layout), std::move(accepted));
   const auto done = rules_->install(check_only);
-  if (done) {
-    // Only nf_tables lets muster request the events of individual flows.
-    const char* const missing =
-        are_conntrack_events_off()
-            ? "net.netfilter.nf_conntrack_events is 0, but the iptables guard needs it to be 1"
-            : "";
-    return Opened{.ejection_missing = missing, .dropping = done->dropping};
-  }
+  if (done) return Opened{.dropping = done->dropping, .can_request_events = false};
   detail_ = rules_->problem();
   return done.error();
 }

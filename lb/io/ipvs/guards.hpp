@@ -30,6 +30,7 @@ class Guard {
   struct Opened {
     std::string ejection_missing = {};       // why unresponsive backends cannot be detected, if so
     std::vector<std::string> dropping = {};  // as in Capabilities
+    bool can_request_events = true;          // of individual flows, in spite of nf_conntrack_events
   };
   /// Checks kernel support and privileges. Call it first. With `check_only`, it changes nothing.
   virtual Result<Opened> open(const Layout& layout, bool check_only) = 0;
