@@ -94,6 +94,13 @@ void DirectReturnModule::start(TaskGroup& tasks) {
 }
 
 void DirectReturnModule::poll() {
+  if (!applied_ && !obstacle_.cause.empty()) {  // there is no plan that would set the modes
+    lb::Balancer& balancer = *lb_.running_balancer();
+    std::map<Vip, lb::ReturnMode> modes;
+    for (const Vip& vip : balancer.table().direct_return_vips())
+      modes[vip].reason = lb::MasqueradeReason::cannot_relay;
+    balancer.set_return_modes(std::move(modes));
+  }
   if (!thread_) return;
   if (std::exchange(has_firewall_changed_, false)) recheck_.firewall = true;
   if (!applied_ || recheck_.firewall || member_list_ != gossip_.advertised_members()) wake();

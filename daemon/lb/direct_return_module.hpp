@@ -23,7 +23,7 @@ class GossipModule;
 class LbModule;
 
 /// Direct return (ADR 020): plans what this node relays, applies the plan on a separate thread, and
-/// tells the other nodes whether this one can relay.
+/// advertises whether this node can relay.
 class DirectReturnModule final : public Module {
  public:
   DirectReturnModule(Runtime& runtime, const ClusterState& state, GossipModule& gossip,
@@ -80,7 +80,7 @@ class DirectReturnModule final : public Module {
 /// Returns the IPv4 addresses that a node may use for its end of the tunnel.
 std::vector<IpAddress> tunnel_addresses(const Member& member, const ClusterState& state);
 
-/// `error` says why this node cannot relay, or is empty.
+/// `error` is the reason why this node cannot relay, or empty.
 void check_direct_return(const std::string& error, HealthReport& report);
 
 }  // namespace muster::daemon

@@ -88,7 +88,7 @@ class ReturnPlanner {
   std::map<IpAddress, TimePoint> relayed_at_;  // when each ranked node was last able to relay
 };
 
-/// Returns the reason for masquerading that lies in the VIP itself, and so applies on every node.
+/// Returns the reason for masquerading that depends only on the VIP, and so applies on every node.
 std::optional<MasqueradeReason> find_unsupported(const VipTable& table, const Vip& vip,
                                                  const std::optional<Prefix>& vip_range);
 

@@ -39,15 +39,15 @@ std::uint64_t ranking_hash(std::uint32_t bucket, const IpAddress& node,
 
 /// Where one node sends the packets of a bucket.
 struct BucketRoute {
-  /// Receives the packets from outside. Empty if this node is the first.
+  /// Receives outside clients' packets. Empty if this node is the first.
   std::optional<IpAddress> first;
   /// Receives the packets that this node does not keep. Empty if this node is the last.
   std::optional<IpAddress> following;
   friend bool operator==(const BucketRoute&, const BucketRoute&) = default;
 };
 
-/// Returns the route of each bucket for the node `self`. If `nodes` lacks it, its `following` is
-/// that of a node with one task, because other nodes may believe that it has one.
+/// Returns the route of each bucket for the node `self`. If `nodes` omits it, its `following` is
+/// that of a node with one task, because other nodes may still rank it.
 std::vector<BucketRoute> route_buckets(std::span<const RankedNode> nodes, const IpAddress& self);
 
 }  // namespace muster::lb

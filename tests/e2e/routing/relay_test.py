@@ -259,7 +259,7 @@ def test_sender_whose_connection_no_node_knows_is_reset(site, app):
 
 
 def test_different_views_reset_no_live_connection(site, app):
-    """A node's view lacks the connections' node, twice. The wait of the first time must not count for the second."""
+    """A node's view omits the connections' node, twice. The wait of the first time must not count for the second."""
     paused = site.nodes[2]
     app.launch(4)
     with app.clients() as clients:
