@@ -187,7 +187,7 @@ asio::awaitable<void> DirectReturnModule::reconcile() {
         *thread_, [&] { return relay_->reconcile(*spec, recheck, Clock::now()); });
     lb::relay::Obstacle found = co_await std::move(running);
     applied_ = spec;
-    const bool must_retry = !found.cause.empty() && !found.is_inbound_only;
+    const bool must_retry = !found.cause.empty() && !found.can_masquerade;
     due_at_ = must_retry ? Clock::now() + kRelayRetryInterval : relay_->next_due();
     set_obstacle(std::move(found));
   }
@@ -228,7 +228,7 @@ asio::awaitable<void> DirectReturnModule::watch_tables(nft::TableWatch watch) {
 std::string DirectReturnModule::obstacle() const {
   if (!runtime_.config.lb.direct_return) return {};
   // A firewall change on all nodes must not withdraw the range, because masquerading still works.
-  if (!obstacle_.cause.empty() && !obstacle_.is_inbound_only)
+  if (!obstacle_.cause.empty() && !obstacle_.can_masquerade)
     return "it cannot relay for direct return: " + obstacle_.cause;
   return applied_ || is_inherited_ ? "" : "the rules of direct return are not installed yet";
 }

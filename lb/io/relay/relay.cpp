@@ -29,14 +29,32 @@ std::set<IpAddress> other_nodes(const RelaySpec& spec) {
   return nodes;
 }
 
-/// Returns the names of the interfaces whose routers lead to the clients.
+/// The route to 0.0.0.0 is local, so another address stands for all clients.
+IpAddress sample_client(const Prefix& range) {
+  return range.length == 0 ? rtnl::remote_address(Family::v4) : range.address;
+}
+
+/// Returns false only if no client is reachable. A range may be wider than its routes.
+bool has_route_to_clients(netlink::Socket& socket, const std::vector<Prefix>& clients) {
+  const auto is_routed = [&socket](const Prefix& range) {
+    return rtnl::route_to(socket, sample_client(range)).has_value();
+  };
+  if (std::ranges::any_of(clients, is_routed)) return true;
+  const auto overlaps = [&clients](const rtnl::Route& route) {
+    return std::ranges::any_of(clients, [&route](const Prefix& range) {
+      return range.contains(route.destination.address) || route.destination.contains(range.address);
+    });
+  };
+  const auto routes = rtnl::routes(socket, Family::v4, {.type = RTN_UNICAST, .keep = overlaps});
+  return !routes || !routes->empty();
+}
+
+/// Returns the names of the interfaces that have a route to the clients through a router.
 std::set<std::string> links_to_clients(netlink::Socket& socket,
                                        const std::vector<Prefix>& clients) {
   std::set<std::string> names;
   for (const Prefix& range : clients) {
-    // The route to 0.0.0.0 is local.
-    const auto route = rtnl::route_to(
-        socket, range.length == 0 ? rtnl::remote_address(Family::v4) : range.address);
+    const auto route = rtnl::route_to(socket, sample_client(range));
     if (!route || !route->gateway) continue;
     if (const auto link = rtnl::find_link(socket, route->link); link && *link)
       names.insert((*link)->name);
@@ -44,24 +62,42 @@ std::set<std::string> links_to_clients(netlink::Socket& socket,
   return names;
 }
 
-/// Returns an empty string unless a rule certainly drops the other nodes' packets.
+/// Returns an empty string unless a rule certainly drops the tunnel's packets.
 std::string find_firewall_obstacle(const RelaySpec& spec, const std::string& uplink) {
   const auto peer = std::ranges::find_if(
       spec.members, [&spec](const IpAddress& one) { return one != spec.self; });
   if (peer == spec.members.end()) return {};
   auto ruleset = firewall::Ruleset::read();
   if (!ruleset) return {};
-  const auto chains = ruleset->blocking_chains({.source = *peer,
-                                                .destination = spec.self,
-                                                .in = uplink,
-                                                .protocol = Protocol::udp,
-                                                .port = kReturnPort,
-                                                .has_local_destination = true},
-                                               NF_INET_LOCAL_IN);
-  if (chains.empty()) return {};
-  return "firewall chain " + chains.front().to_string() + " drops UDP port " +
-         std::to_string(kReturnPort) +
-         "; open it for the other nodes, or set lb.forward_accept = true";
+  const auto blocker = [&ruleset](const firewall::Packet& packet, std::uint32_t hook) {
+    const auto chains = ruleset->blocking_chains(packet, hook);
+    return chains.empty() ? std::string{} : "firewall chain " + chains.front().to_string();
+  };
+  const std::string drops_port =
+      " drops UDP port " + std::to_string(kReturnPort) + "; open it for the other nodes";
+  std::string chain = blocker({.source = *peer,
+                               .destination = spec.self,
+                               .in = uplink,
+                               .protocol = Protocol::udp,
+                               .port = kReturnPort,
+                               .has_local_destination = true},
+                              NF_INET_LOCAL_IN);
+  if (!chain.empty()) return chain + drops_port + ", or set lb.forward_accept = true";
+  chain = blocker({spec.self, *peer, {}, uplink, Protocol::udp, kReturnPort}, NF_INET_LOCAL_OUT);
+  if (!chain.empty()) return chain + drops_port;
+  if (spec.plan.services.empty() || spec.clients.empty()) return {};
+  // A relayed packet passes the output hook before it enters the tunnel.
+  const Vip& vip = *spec.plan.services.begin();
+  chain = blocker({sample_client(spec.clients.front()),
+                   vip.endpoint.address,
+                   {},
+                   kReturnDevice,
+                   vip.protocol,
+                   vip.endpoint.port.number()},
+                  NF_INET_LOCAL_OUT);
+  return chain.empty()
+             ? chain
+             : chain + " drops relayed packets; accept all output to interface " + kReturnDevice;
 }
 
 std::string tunnel_error(const ErrorCode& error) {
@@ -90,7 +126,7 @@ std::optional<Relay::Inherited> Relay::adopt() {
   return Inherited{*std::move(services), *std::move(direct), *std::move(nodes)};
 }
 
-/// Sets `host_`, whose first uplink has the tunnel's address, and `mtu_`.
+/// The first uplink in `host_` has the tunnel's address. Returns an error, or an empty string.
 std::string Relay::inspect_host(const RelaySpec& spec) {
   netlink::Socket& socket = tunnel_.socket();
   const auto addresses = rtnl::addresses(socket, Family::v4);
@@ -102,6 +138,7 @@ std::string Relay::inspect_host(const RelaySpec& spec) {
   // An address on `lo` is reached through other interfaces, which rarely have less than this MTU.
   constexpr std::uint32_t kEthernetMtu = 1500;
   mtu_ = own->link == rtnl::kLoopback ? kEthernetMtu : std::min((*link)->mtu, kMaxDeviceMtu);
+  has_client_route_ = has_route_to_clients(socket, spec.clients);
   RuleSettings host{spec.self};
   host.uplinks = {(*link)->name};
   for (const std::string& name : links_to_clients(socket, spec.clients)) {
@@ -148,7 +185,14 @@ Obstacle Relay::reconcile(const RelaySpec& spec, Recheck recheck, TimePoint now)
     }
   }
   if (std::string error = apply(spec, recheck, now); !error.empty()) return {std::move(error)};
-  if (recheck.firewall || !firewall_obstacle_)
+  if (!has_client_route_) {
+    firewall_obstacle_.reset();
+    return {"it has no route to the clients in lb.outside, so its tasks cannot respond; add one",
+            true};
+  }
+  const bool has_services = !spec.plan.services.empty();
+  if (std::exchange(had_services_, has_services) != has_services || recheck.firewall ||
+      !firewall_obstacle_)
     firewall_obstacle_ = find_firewall_obstacle(spec, host_->uplinks.front());
   return {*firewall_obstacle_, !firewall_obstacle_->empty()};
 }

@@ -35,9 +35,8 @@ struct Recheck {
 /// Why a node cannot relay.
 struct Obstacle {
   std::string cause = {};  // empty if there is none
-  /// Other nodes cannot send to this one, but it can send to them, and so still work as an entry
-  /// node.
-  bool is_inbound_only = false;
+  /// The kernel has the tunnel and the rules, so the node still works as a masquerading entry node.
+  bool can_masquerade = false;
   friend bool operator==(const Obstacle&, const Obstacle&) = default;
 };
 
@@ -75,6 +74,8 @@ class Relay {
   ReturnTables tables_;
   std::optional<RuleSettings> host_;  // only the settings that describe the host
   std::uint32_t mtu_ = 0;
+  bool has_client_route_ = true;
+  bool had_services_ = false;                     // at the last check of the firewall
   std::optional<std::string> firewall_obstacle_;  // nothing until the first check
 };
 

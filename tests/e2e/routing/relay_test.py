@@ -17,7 +17,7 @@ from testkit.outside_traffic import Clients
 from testkit.packets import udp_packet, vxlan_payload
 from testkit.policy import ALLOWED, REFUSED, Task, connect_tcp, policy_labels, task_document
 from testkit.skips import require_release
-from testkit.routing import CLIENT
+from testkit.routing import CLIENT, ROUTER
 
 DEVICE, PORT, VNI = "vip-muster", 61423, 2
 LEASE = "169.254.111.4"
@@ -376,6 +376,30 @@ def test_firewall_that_drops_the_port_causes_masquerading_until_it_is_opened(sit
             app.wait_for_mode("direct")
             assert new_sources(site.client, app.address) == {CLIENT}
     app.wait_for_mode("direct")
+
+
+def test_entry_node_whose_firewall_drops_relayed_packets_masquerades(site, app):
+    entry = site.nodes[0]
+    app.launch(3)
+    with filter_rules(entry, "output", f"oifname {DEVICE} drop"):
+        app.wait_for_mode("cannot_relay", [entry])
+        wait_until(lambda: app.address not in entry.sh("nft list set ip muster_return direct_b"), "the kernel has the mode")
+        assert new_sources(site.client, app.address) == {entry.address}
+    app.wait_for_mode("direct")
+
+
+def test_node_without_a_route_to_the_clients_causes_masquerading(site, app):
+    entry, node = site.nodes[0], site.nodes[2]
+    app.launch(3)
+    node.ip("route del default")
+    try:
+        app.wait_for_mode("task_node_cannot_relay", [entry])
+        assert new_sources(site.client, app.address) == {entry.address}
+        node.ip(f"route add {CLIENT} via {ROUTER}")  # a part of the range suffices
+        app.wait_for_mode("direct")
+        assert new_sources(site.client, app.address) == {CLIENT}
+    finally:
+        node.ip(f"route add default via {ROUTER}", f"route flush {CLIENT}")
 
 
 def test_forward_accept_lets_relayed_clients_reach_a_container(site, app):

@@ -114,6 +114,7 @@ TEST_CASE("node ranking: none of 50 tasks on 20 nodes gets 1.5 times the mean") 
   for (int placement = 0; placement < 100; ++placement) {
     std::vector<RankedNode> nodes;
     const std::uint64_t first = rng.below(60'000);
+    nodes.reserve(kNodes);
     for (std::uint64_t i = 0; i < kNodes; ++i) nodes.push_back({node_address(first + i)});
     for (std::uint64_t task = kNodes; task < kTasks; ++task) ++nodes[rng.below(kNodes)].weight;
     std::map<IpAddress, double> buckets;
