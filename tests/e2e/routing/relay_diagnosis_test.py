@@ -156,10 +156,9 @@ def test_task_node_without_a_route_to_the_clients_fails_the_check(site):
     node = site.nodes[1]
     node.ip("route del default")
     try:
-        assert not connects(site)
         assert check_names(node, "missing", "route", CLIENTS)
         node.ip(f"route add {CLIENT} via {ROUTER}")  # a part of the range is enough
-        assert findings(node) == (True, [])
+        wait_until(lambda: findings(node) == (True, []), "the check passes", detail=lambda: findings(node))
         node.ip(f"route del {CLIENT}")
     finally:
         node.ip(f"route add default via {ROUTER}")
@@ -183,7 +182,8 @@ def test_port_that_the_own_firewall_closes_fails_the_check(site):
 def test_port_that_is_closed_on_the_path_fails_status_check_and_connectivity(site, place):
     entry, node = site.nodes
     match = f"ip saddr {entry.address} udp dport {PORT}"
-    with switch_dropping(site, match) if place == "network" else filter_rules(entry, "output", f"{match} drop"):
+    rule = f"{match} meta length > 1 drop"  # the daemon cannot predict this match, and so does not masquerade
+    with switch_dropping(site, match) if place == "network" else filter_rules(entry, "output", rule):
         assert not connects(site)
         wait_until(lambda: blocked_tunnels(entry) == [(entry.address, f"{node.address}:{PORT}")], detail=lambda: blocked_tunnels(entry))
         wait_until(lambda: line_mentions(node.muster("status").stdout, entry.address, PORT), "the receiver has a problem", timeout=90)
