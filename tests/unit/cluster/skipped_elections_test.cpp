@@ -14,6 +14,8 @@ namespace muster::cluster {
 namespace {
 
 constexpr Duration kTick{500};
+/// An election follows each change anyway. At this pace, it cannot hide a missing short deadline.
+constexpr Duration kFastTick{100};
 constexpr std::array kTicksBetweenEvents{0, 1, 1, 2, 4, 9, 25, 25, 70, 260, 1'100};
 
 Endpoint endpoint_of(std::size_t peer) {
@@ -35,6 +37,12 @@ struct Candidate {
 class Comparison {
  public:
   Comparison(std::uint64_t seed, bool observes) : rng_{seed}, observer_{observes ? "auto" : "no"} {}
+  /// For tests of a single timer. The nodes have no masters, whose queries would cause elections.
+  Comparison(std::string observer, bool expects_seeds)
+      : rng_{1},
+        tick_{kFastTick},
+        observer_{std::move(observer)},
+        options_{.has_seed_names = expects_seeds} {}
 
   void run_random_event() {
     switch (rng_.below(8)) {
@@ -75,6 +83,22 @@ class Comparison {
     }
     skipping_.participant.note_change();
   }
+  /// Adds or replaces a live observer that has an established replica of `leader`.
+  void set_observer(std::size_t index, Role role, const std::string& leader) {
+    members_.resize(std::max(members_.size(), index + 1));
+    members_[index].id = NodeId{"peer" + std::to_string(index)};
+    members_[index].endpoints = {endpoint_of(index)};
+    const Provenance replica{ReplicaState::established, {leader, leader + ":5050"}};
+    members_[index].metadata = {{std::string{kRoleKey}, std::string{to_string(role)}},
+                                {std::string{kReachKey}, "yes"},
+                                {std::string{kObserverKey}, "auto"},
+                                {std::string{kReplicaKey}, to_string(replica)}};
+    skipping_.participant.note_change();
+  }
+  void declare_dead(std::size_t index) {
+    members_.at(index).status = MemberStatus::host_down;
+    skipping_.participant.note_change();
+  }
   void connect_master() {
     own_leader_ = {"one", "one:5050"};
     masters_respond_ = reach_ = true;
@@ -83,9 +107,12 @@ class Comparison {
   void run_for(Duration time) {
     for (const TimePoint end = now_ + time; now_ < end;) tick();
   }
-  ReplicaState replica_state() const {
-    return parse_provenance(skipping_.participant.metadata().at(std::string{kReplicaKey}))->state;
+  const Participant& participant() const { return skipping_.participant; }
+  std::string tag(std::string_view key) const {
+    return participant().metadata().at(std::string{key});
   }
+  ReplicaState replica_state() const { return parse_provenance(tag(kReplicaKey))->state; }
+  std::string leader_id() const { return participant().choice().leader().id; }
 
   std::size_t ticks = 0;
   std::size_t skipped = 0;
@@ -118,7 +145,7 @@ class Comparison {
   }
 
   void tick() {
-    now_ += kTick + Duration{pick({0, 0, 1})};
+    now_ += tick_ + Duration{pick({0, 0, 1})};
     ++ticks;
     const Steps steps = apply([this](Participant& one) {
       if (&one == &skipping_.participant && one.try_skip(reach_, silent_peers_, now_)) {
@@ -164,6 +191,7 @@ class Comparison {
   }
 
   Rng rng_;
+  Duration tick_ = kTick;
   TimePoint now_{std::chrono::hours{1}};
   std::string observer_;
   LeaderOptions options_{.has_masters = observer_ == "auto", .has_seed_names = rng_.chance(50)};
@@ -200,6 +228,79 @@ TEST_CASE("a publisher's probation ends on time after its peers were silent") {
   comparison.set_silent_peers(0);
   comparison.run_for(Duration{20'000});
   CHECK(comparison.replica_state() == ReplicaState::established);
+}
+
+TEST_CASE("a long silence still delays the probation after a silent peer is declared dead") {
+  Comparison comparison{"auto", false};
+  comparison.set_followers(std::vector<std::string>(6, "outdated one one:5050"));
+  comparison.connect_master();
+  comparison.set_silent_peers(2);
+  comparison.run_for(Duration{20'000});
+  comparison.declare_dead(0);
+  comparison.set_silent_peers(0);
+  comparison.run_for(Duration{4'000});
+  CHECK(comparison.replica_state() == ReplicaState::provisional);
+  comparison.run_for(Duration{2'000});
+  CHECK(comparison.replica_state() == ReplicaState::established);
+}
+
+TEST_CASE("a standby that found no master becomes a candidate again on time") {
+  Comparison comparison{"auto", false};
+  comparison.set_observer(0, Role::publisher, "one");
+  comparison.run_for(Duration{5'000});
+  REQUIRE(comparison.participant().role() == Role::standby);
+  comparison.set_observer(1, Role::follower, "one");
+  comparison.run_for(Election::kTry);
+  REQUIRE(comparison.participant().role() == Role::follower);
+  CHECK(comparison.tag(kReachKey) == "no");
+  comparison.run_for(4 * Election::kTry - Duration{2'000});
+  CHECK(comparison.tag(kReachKey) == "yes");
+}
+
+TEST_CASE("elections resume on time after a node has copied the replica of an unknown peer") {
+  Comparison comparison{"auto", true};
+  comparison.set_followers({"outdated one one:5050"});
+  comparison.run_for(Election::kListen + kFastTick);
+  CHECK(comparison.leader_id() == "one");
+  CHECK(comparison.participant().role() == Role::publisher);
+}
+
+TEST_CASE("a node whose seeds do not respond follows an unknown publisher on time") {
+  Comparison comparison{"no", true};
+  Duration wait = LeaderCheck::kPatience;
+  SUBCASE("the publisher is known from the start") {}
+  SUBCASE("the publisher appears later") {
+    comparison.run_for(2 * LeaderCheck::kPatience);
+    wait = LeaderChoice::kIntroduction;
+  }
+  comparison.set_observer(0, Role::publisher, "one");
+  comparison.run_for(wait - 2 * kFastTick);
+  CHECK(comparison.leader_id().empty());
+  comparison.run_for(4 * kFastTick);
+  CHECK(comparison.leader_id() == "one");
+}
+
+TEST_CASE("a node stops waiting for its own observers on time") {
+  constexpr Duration kMargin{1'000};
+  Comparison comparison{"no", false};
+  comparison.set_observer(0, Role::publisher, "one");
+  comparison.run_for(kMargin);
+  SUBCASE("an observer is alive, but does not publish") {
+    comparison.set_observer(0, Role::follower, "one");
+    comparison.run_for(3 * kMargin);
+    comparison.set_observer(1, Role::publisher, "two");
+    comparison.run_for(LeaderChoice::kConflictDelay - 4 * kMargin);
+  }
+  SUBCASE("the last observer dies during a conflict") {
+    comparison.set_observer(1, Role::publisher, "two");
+    comparison.run_for(LeaderChoice::kConflictDelay + kMargin);
+    REQUIRE(comparison.participant().choice().conflicts().size() == 1);
+    comparison.declare_dead(0);
+    comparison.run_for(LeaderChoice::kObserverAbsence - kMargin);
+  }
+  CHECK(comparison.leader_id() == "one");
+  comparison.run_for(2 * kMargin);
+  CHECK(comparison.leader_id() == "two");
 }
 
 TEST_CASE("the first election does not repeat the broadcast of a join") {
