@@ -124,13 +124,17 @@ void DirectReturnModule::read_members() {
   if (std::exchange(member_list_, members) == members) return;
   const bool had_peer = senders_.size() > 1;
   can_relay_.clear();
+  stopped_.clear();
   senders_.clear();
   for (const Member& member : *members) {
     for (const IpAddress& address : tunnel_addresses(member, state_)) {
       senders_.insert(address);
       // A live member has replaced any other at its address.
-      if (member.status == MemberStatus::alive || !can_relay_.contains(address)) {
+      if (member.status == MemberStatus::alive) {
         can_relay_[address] = has_capability(member, kRelayCapability);
+        stopped_.erase(address);
+      } else if (can_relay_.try_emplace(address, has_capability(member, kRelayCapability)).second) {
+        stopped_.insert(address);
       }
     }
   }
@@ -154,7 +158,7 @@ std::optional<lb::relay::RelaySpec> DirectReturnModule::make_spec() {
   for (const ContainerNetwork& network : config.networks.all)
     spec.containers.push_back(network.subnet);
   spec.plan = planner_.plan(balancer.table(), balancer.applied(),
-                            {*self_, obstacle_.cause.empty(), can_relay_}, Clock::now());
+                            {*self_, obstacle_.cause.empty(), can_relay_, stopped_}, Clock::now());
   return spec;
 }
 

@@ -63,8 +63,9 @@ class DirectReturnModule final : public Module {
   asio::steady_timer pause_{runtime_.context};
 
   std::optional<IpAddress> self_;
-  std::shared_ptr<const void> member_list_;  // the source of the next two
+  std::shared_ptr<const void> member_list_;  // the source of the next three
   std::map<IpAddress, bool> can_relay_;
+  std::set<IpAddress> stopped_;
   std::set<IpAddress> senders_;
 
   std::optional<lb::relay::RelaySpec> applied_;  // the input of the last run

@@ -51,6 +51,7 @@ void ReturnPlanner::adopt(const std::set<Vip>& services, const std::set<IpAddres
                           TimePoint now) {
   for (const Vip& vip : services) services_.try_emplace(vip);
   for (const IpAddress& node : nodes) relayed_at_.try_emplace(node, now);
+  adopted_nodes_ = nodes;
 }
 
 /// Returns the VIPs whose option is supported. The lowest addresses win, so that all nodes agree.
@@ -117,6 +118,19 @@ std::optional<NodeTier> ReturnPlanner::tier_of(const IpAddress& node, const Rela
   return std::nullopt;
 }
 
+bool ReturnPlanner::has_current_rules(const IpAddress& node, const IpAddress& vip_address,
+                                      const std::set<TaskKey>& serving, const RelayNodes& nodes,
+                                      TimePoint now) {
+  const bool is_running =
+      node == nodes.self || (nodes.members.contains(node) && !nodes.stopped.contains(node));
+  if (is_running || adopted_nodes_.contains(node)) {
+    programmed_[{node, vip_address}] = {serving, now};
+    return true;
+  }
+  const auto found = programmed_.find({node, vip_address});
+  return found != programmed_.end() && found->second.serving == serving;
+}
+
 ReturnPlanner::Placement ReturnPlanner::place(const VipTable& table, const std::vector<Vip>& vips,
                                               const RelayNodes& nodes, TimePoint now) {
   Placement placement;
@@ -139,7 +153,10 @@ ReturnPlanner::Placement ReturnPlanner::place(const VipTable& table, const std::
   }
   for (const auto& [node, tasks] : by_node) {
     const auto tier = tier_of(node, nodes, now);
-    if (tier != NodeTier::relaying && tasks.has_backend && !placement.obstacle) {
+    // Outdated rules change only the mode. The nodes need not agree on that, unlike on the ranking.
+    const bool is_current =
+        has_current_rules(node, vips.front().endpoint.address, tasks.serving, nodes, now);
+    if ((tier != NodeTier::relaying || !is_current) && tasks.has_backend && !placement.obstacle) {
       placement.obstacle = ReturnMode{MasqueradeReason::task_node_cannot_relay, node};
     }
     if (!tier || placement.ranking.size() == kMaxRankedNodes) continue;
@@ -154,6 +171,9 @@ ReturnPlanner::Placement ReturnPlanner::place(const VipTable& table, const std::
 
 ReturnPlan ReturnPlanner::plan(const VipTable& table, const AppliedTable& applied,
                                const RelayNodes& nodes, TimePoint now) {
+  std::erase_if(programmed_, [now](const auto& entry) {
+    return now - entry.second.seen_at >= kStoppedRelayTime;
+  });
   const std::set<Vip> requested = select_requested(table);
   ReturnPlan plan{.services = update_services(table, requested)};
   // An ICMP error has no port, so all services of an address share one ranking.
@@ -176,6 +196,7 @@ ReturnPlan ReturnPlanner::plan(const VipTable& table, const AppliedTable& applie
   }
   std::erase_if(relayed_at_,
                 [&ranked](const auto& entry) { return !ranked.contains(entry.first); });
+  adopted_nodes_.clear();
   return plan;
 }
 

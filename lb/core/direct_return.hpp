@@ -6,6 +6,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "base/prefix.hpp"
@@ -30,6 +31,9 @@ inline constexpr std::size_t kMaxReturnAddresses = 32;
 inline constexpr std::size_t kMaxReturnNodes = 40;
 /// How long a node that has stopped relaying stays in the rankings, for its open connections.
 inline constexpr std::chrono::hours kFormerRelayTime{1};
+/// How long a node whose daemon is down receives new connections. This covers a restart. Later, its
+/// kernel state may be gone, as after a reboot.
+inline constexpr std::chrono::seconds kStoppedRelayTime{60};
 
 /// The desired state of the kernel.
 struct ReturnPlan {
@@ -49,6 +53,8 @@ struct RelayNodes {
   bool can_self_relay = true;
   /// Whether each other member can relay, by all of its addresses.
   std::map<IpAddress, bool> members = {};
+  /// The members whose daemon is down.
+  std::set<IpAddress> stopped = {};
 };
 
 /// Derives the plan and the modes. It remembers the VIPs and nodes that may still have relayed
@@ -74,14 +80,26 @@ class ReturnPlanner {
     std::optional<ReturnMode> obstacle;
   };
 
+  /// A node's serving tasks of one address when its daemon was last known to run.
+  struct ProgrammedTasks {
+    std::set<TaskKey> serving;
+    TimePoint seen_at;
+  };
+
   std::set<Vip> select_requested(const VipTable& table);
   std::set<Vip> update_services(const VipTable& table, const std::set<Vip>& requested);
   Placement place(const VipTable& table, const std::vector<Vip>& vips, const RelayNodes& nodes,
                   TimePoint now);
   /// Returns nothing if the node belongs in no ranking.
   std::optional<NodeTier> tier_of(const IpAddress& node, const RelayNodes& nodes, TimePoint now);
+  /// Returns false if the node's daemon is down, and its kernel may not have the tasks `serving`.
+  bool has_current_rules(const IpAddress& node, const IpAddress& vip_address,
+                         const std::set<TaskKey>& serving, const RelayNodes& nodes, TimePoint now);
 
   Prefix vip_range_;
+  std::set<IpAddress> adopted_nodes_;  // until the first plan
+  std::map<std::pair<IpAddress, IpAddress>, ProgrammedTasks>
+      programmed_;  // by node and VIP address
   std::map<Vip, ReturnMode> modes_;
   /// The tasks that each service had when it last had the option; nothing after adopt().
   std::map<Vip, std::optional<std::vector<TaskKey>>> services_;

@@ -23,7 +23,7 @@ std::string explain(const ReturnMode& mode) {
       return "this node cannot relay connections; run `muster status` for the cause";
     case MasqueradeReason::task_node_cannot_relay:
       return (mode.node ? "node " + mode.node->to_string() : "a node without an IPv4 address") +
-             " runs a task but cannot relay connections; upgrade it to 0.9.0 or later, set "
+             " runs a task but cannot relay connections; run muster 0.9.0 or later with "
              "lb.direct_return there, and check its `muster status`";
     case MasqueradeReason::ipv6:
       return "direct return supports only IPv4";

@@ -294,6 +294,23 @@ def test_restart_keeps_the_device_the_table_and_the_mode(site, app):
         assert clients.broken() == []
 
 
+def test_task_that_starts_while_its_daemon_is_down_gets_masqueraded_connections(site, app):
+    entry, node = site.nodes[0], site.nodes[3]
+    node.stop()
+    try:
+        address = app.launch(4)
+        wait_until(lambda: site.client.connects(address, 80), "new connections work")
+        app.wait_for_mode("task_node_cannot_relay", [entry])
+        with Clients(site.client, address) as masqueraded:
+            masqueraded.open(10, 0)
+            site.start()
+            app.wait_for_kernels()
+            assert new_sources(site.client, address) == {CLIENT}
+            assert masqueraded.broken() == []
+    finally:
+        site.start()
+
+
 @pytest.mark.parametrize("damage", ["nft flush ruleset", f"ip link del {DEVICE}", f"ip address flush dev {DEVICE}",
                                     f"sysctl -w net.ipv4.conf.{DEVICE}.rp_filter=1", "nft flush set ip muster_return members"])
 def test_damage_is_repaired(site, app, damage):

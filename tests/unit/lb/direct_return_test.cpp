@@ -228,6 +228,29 @@ TEST_CASE_FIXTURE(Planning,
   CHECK(ranking().empty());
 }
 
+TEST_CASE_FIXTURE(Planning, "direct return: a stopped daemon's node relays while its rules fit") {
+  apply(added(task_on(2, 1)));
+  apply(added(task_on(2, 2)));
+  nodes.stopped = {node_address(2)};
+  now += kStoppedRelayTime - Duration{1};
+  CHECK(apply(added(task_on(3, 3))).direct == std::set{vip});
+  SUBCASE("a task starts there") {
+    apply(added(task_on(2, 4)));
+  }
+  SUBCASE("a task ends there") {
+    apply(removed(task_on(2, 2)));
+  }
+  SUBCASE("the daemon stays down") {
+    now += Duration{1};
+  }
+  CHECK(plan().direct.empty());
+  CHECK(planner.modes().at(vip) ==
+        ReturnMode{MasqueradeReason::task_node_cannot_relay, node_address(2)});
+  CHECK(ranking().front().tier == NodeTier::relaying);  // for its open connections
+  nodes.stopped.clear();
+  CHECK(plan().direct == std::set{vip});
+}
+
 TEST_CASE_FIXTURE(Planning, "direct return: a dead host does not change the mode") {
   apply(added(task_on(2, 1)));
   apply(added(task_on(3, 2)));
