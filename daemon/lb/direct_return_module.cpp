@@ -68,6 +68,7 @@ void DirectReturnModule::take_over_kernel() {
   relay_.emplace(std::move(*relay));
   if (const auto inherited = relay_->adopt()) {
     planner_.adopt(inherited->services, inherited->nodes, Clock::now());
+    planner_.adopt_senders(inherited->senders, Clock::now());
     std::map<Vip, lb::ReturnMode> modes;
     for (const Vip& vip : inherited->direct) modes.try_emplace(vip);
     lb_.running_balancer()->set_return_modes(std::move(modes));
@@ -122,13 +123,13 @@ bool DirectReturnModule::may_program() const {
 void DirectReturnModule::read_members() {
   const gossip::MemberList members = gossip_.advertised_members();
   if (std::exchange(member_list_, members) == members) return;
-  const bool had_peer = senders_.size() > 1;
+  const bool had_peer = members_.size() > 1;
   can_relay_.clear();
   stopped_.clear();
-  senders_.clear();
+  members_.clear();
   for (const Member& member : *members) {
     for (const IpAddress& address : tunnel_addresses(member, state_)) {
-      senders_.insert(address);
+      members_.insert(address);
       // A live member has replaced any other at its address.
       if (member.status == MemberStatus::alive) {
         can_relay_[address] = has_capability(member, kRelayCapability);
@@ -147,11 +148,11 @@ std::optional<lb::relay::RelaySpec> DirectReturnModule::make_spec() {
   read_members();
   // Other nodes send to the address of the tasks' Mesos agent. An absent agent usually returns.
   const auto known = balancer.table().known_by(Family::v4);
-  if (known && senders_.contains(*known)) self_ = known;
+  if (known && members_.contains(*known)) self_ = known;
   if (!self_) self_ = known ? known : config.node.own();
   if (!self_ || !self_->is_v4()) return std::nullopt;
 
-  lb::relay::RelaySpec spec{.self = *self_, .members = senders_};
+  lb::relay::RelaySpec spec{.self = *self_, .members = members_};
   for (const Prefix& range : config.lb.outside) {
     if (range.address.is_v4()) spec.clients.push_back(range);
   }
@@ -159,6 +160,7 @@ std::optional<lb::relay::RelaySpec> DirectReturnModule::make_spec() {
     spec.containers.push_back(network.subnet);
   spec.plan = planner_.plan(balancer.table(), balancer.applied(),
                             {*self_, obstacle_.cause.empty(), can_relay_, stopped_}, Clock::now());
+  spec.senders = planner_.senders();
   return spec;
 }
 

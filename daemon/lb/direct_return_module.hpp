@@ -66,7 +66,7 @@ class DirectReturnModule final : public Module {
   std::shared_ptr<const void> member_list_;  // the source of the next three
   std::map<IpAddress, bool> can_relay_;
   std::set<IpAddress> stopped_;
-  std::set<IpAddress> senders_;
+  std::set<IpAddress> members_;
 
   std::optional<lb::relay::RelaySpec> applied_;  // the input of the last run
   lb::relay::Recheck recheck_;

@@ -54,6 +54,16 @@ void ReturnPlanner::adopt(const std::set<Vip>& services, const std::set<IpAddres
   adopted_nodes_ = nodes;
 }
 
+void ReturnPlanner::adopt_senders(const std::set<IpAddress>& senders, TimePoint now) {
+  for (const IpAddress& node : senders) senders_[node] = now;
+}
+
+std::set<IpAddress> ReturnPlanner::senders() const {
+  std::set<IpAddress> nodes;
+  for (const auto& entry : senders_) nodes.insert(nodes.end(), entry.first);
+  return nodes;
+}
+
 /// Returns the VIPs whose option is supported. The lowest addresses win, so that all nodes agree.
 std::set<Vip> ReturnPlanner::select_requested(const VipTable& table) {
   modes_.clear();
@@ -171,6 +181,11 @@ ReturnPlanner::Placement ReturnPlanner::place(const VipTable& table, const std::
 
 ReturnPlan ReturnPlanner::plan(const VipTable& table, const AppliedTable& applied,
                                const RelayNodes& nodes, TimePoint now) {
+  for (const auto& [node, can_relay] : nodes.members) {
+    if (can_relay) senders_[node] = now;
+  }
+  std::erase_if(senders_,
+                [now](const auto& entry) { return now - entry.second >= kFormerRelayTime; });
   std::erase_if(programmed_, [now](const auto& entry) {
     return now - entry.second.seen_at >= kStoppedRelayTime;
   });

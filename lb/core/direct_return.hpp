@@ -66,12 +66,16 @@ class ReturnPlanner {
 
   /// Continues the work of a previous run, which has left these services and nodes in the kernel.
   void adopt(const std::set<Vip>& services, const std::set<IpAddress>& nodes, TimePoint now);
+  void adopt_senders(const std::set<IpAddress>& senders, TimePoint now);
 
   /// `applied` has the slots that are in the kernel.
   ReturnPlan plan(const VipTable& table, const AppliedTable& applied, const RelayNodes& nodes,
                   TimePoint now);
   /// Returns the result of the last plan() for each VIP that has the option.
   const std::map<Vip, ReturnMode>& modes() const noexcept { return modes_; }
+  /// Returns the members that were able to relay within kFormerRelayTime of the last plan(). Other
+  /// members have no source filter, so their containers can send to the tunnel with their address.
+  std::set<IpAddress> senders() const;
 
  private:
   /// The nodes that run the tasks of one address.
@@ -104,6 +108,7 @@ class ReturnPlanner {
   /// The tasks that each service had when it last had the option; nothing after adopt().
   std::map<Vip, std::optional<std::vector<TaskKey>>> services_;
   std::map<IpAddress, TimePoint> relayed_at_;  // when each ranked node was last able to relay
+  std::map<IpAddress, TimePoint> senders_;     // the same for all members
 };
 
 /// Returns the reason for masquerading that depends only on the VIP, and so applies on every node.

@@ -122,8 +122,10 @@ std::optional<Relay::Inherited> Relay::adopt() {
   auto nodes = tunnel_.adopt();
   auto services = tables_.read_services(kServiceSet);
   auto direct = tables_.read_services(kDirectSets.front());
-  if (!nodes || !services || !direct) return std::nullopt;
-  return Inherited{*std::move(services), *std::move(direct), *std::move(nodes)};
+  auto senders = tables_.read_senders();
+  if (!nodes || !services || !direct || !senders) return std::nullopt;
+  return Inherited{*std::move(services), *std::move(direct), *std::move(nodes),
+                   std::move(*senders)};
 }
 
 /// The first uplink in `host_` has the tunnel's address. Returns an error, or an empty string.
@@ -156,7 +158,8 @@ std::string Relay::inspect_host(const RelaySpec& spec) {
 std::string Relay::apply(const RelaySpec& spec, Recheck recheck, TimePoint now) {
   const std::set<IpAddress> nodes = other_nodes(spec);
   const NextHopMap& next_hops = tunnel_.assign(nodes);
-  ReturnTables::Wanted wanted{*host_, spec.members, spec.plan};
+  ReturnTables::Wanted wanted{*host_, spec.members, spec.plan, spec.senders};
+  wanted.senders.insert(nodes.begin(), nodes.end());
   wanted.members.insert(nodes.begin(), nodes.end());
   wanted.members.insert(spec.self);
   wanted.settings.clients = spec.clients;

@@ -20,7 +20,8 @@ struct RelaySpec {
   IpAddress self;                       // the local tunnel endpoint
   std::vector<Prefix> clients = {};     // the IPv4 ranges of lb.outside
   std::vector<Prefix> containers = {};  // the IPv4 ranges of the overlay networks
-  std::set<IpAddress> members = {};     // the nodes that may send to the tunnel
+  std::set<IpAddress> members = {};     // all nodes
+  std::set<IpAddress> senders = {};     // those that may send to the tunnel
   ReturnPlan plan = {};
   friend bool operator==(const RelaySpec&, const RelaySpec&) = default;
 };
@@ -53,6 +54,7 @@ class Relay {
     std::set<Vip> services;
     std::set<Vip> direct;
     std::set<IpAddress> nodes;
+    std::set<IpAddress> senders;
   };
   /// Returns what a previous run relays, or nothing unless it has left the device and the table.
   std::optional<Inherited> adopt();

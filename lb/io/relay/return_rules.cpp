@@ -65,6 +65,10 @@ class ReturnTable : private vxlan::SourceFilterWriter {
     table(kComment);
     write_source_filter();
     sets();
+    end_if("arriving", NF_DROP, [this] {
+      load_source(kReg);
+      must_not_be_in(kSenderSet);
+    });
     for (const IpAddress& address : settings_.addresses) address_objects(address);
     pass_on();
     keep_or_pass_on();
@@ -85,6 +89,7 @@ class ReturnTable : private vxlan::SourceFilterWriter {
     const nftables::SetShape service{
         .key_type = concat(concat(kTypeIpv4, kTypeProtocol), kTypeService), .key_size = 12};
     set(kAddressSet, {.key_type = kTypeIpv4, .key_size = 4});
+    set(kSenderSet, {.key_type = kTypeIpv4, .key_size = 4});
     set(kServiceSet, service);
     set(kServedSet, service);
     for (const char* name : kDirectSets)

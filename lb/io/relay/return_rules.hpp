@@ -22,6 +22,9 @@ inline constexpr std::array kDirectSets{"direct_a", "direct_b"};
 /// know the table therefore never relays them along outdated rankings.
 inline constexpr std::uint64_t kDirectLeaseMilliseconds = 60'000;
 
+/// The nodes that may send to the tunnel; see ReturnPlanner::senders().
+inline constexpr const char* kSenderSet = "senders";
+
 /// The clients whose packets have reached the end of a ranking.
 inline constexpr const char* kOrphanSet = "orphans";
 /// How long the nodes' views may differ before such a client is reset.

@@ -51,6 +51,19 @@ std::optional<Vip> parse_service(netlink::Bytes key) {
 
 }  // namespace
 
+Result<std::set<IpAddress>> read_addresses(netlink::Socket& netfilter, const char* set) {
+  std::set<IpAddress> addresses;
+  const auto add = [&addresses](netlink::Bytes element) {
+    netlink::Bytes key = nftables::data_of(element, NFTA_SET_ELEM_KEY);
+    if (const auto address = nftables::read_address(key, Family::v4)) addresses.insert(*address);
+  };
+  const auto done =
+      nftables::dump_set(netfilter, Family::v4, nftables::kReturnTable, set,
+                         [&add](const auto& message) { nftables::each_element(message, add); });
+  if (!done) return done.error();
+  return addresses;
+}
+
 std::optional<std::set<Vip>> ReturnTables::read_services(const char* set) {
   const auto table = nftables::read_table(socket_, Family::v4, nftables::kReturnTable);
   if (!table || !table->there) return std::nullopt;
@@ -91,6 +104,7 @@ void ReturnTables::write_changes(netlink::Writer& out, const Wanted& before, con
     nftables::write_elements(out, socket_, set_named(set), false, only_in(new_keys, old_keys));
   };
   write(vxlan::kMemberSet, before.members, after.members);
+  write(kSenderSet, before.senders, after.senders);
   write(kServiceSet, before.plan.services, after.plan.services);
   write(kServedSet, before.plan.served, after.plan.served);
 }

@@ -17,6 +17,9 @@
 
 namespace muster::lb::relay {
 
+/// Returns the elements of one of the table's address sets. Errors are the kernel's.
+Result<std::set<IpAddress>> read_addresses(netlink::Socket& netfilter, const char* set);
+
 /// Reconciles the nftables tables `muster_return`. While the rules stay the same, it ranks only the
 /// addresses whose nodes have changed, and writes only the elements that differ.
 ///
@@ -27,12 +30,14 @@ class ReturnTables {
     RuleSettings settings;
     std::set<IpAddress> members;
     ReturnPlan plan;
+    std::set<IpAddress> senders = {};
   };
 
   explicit ReturnTables(netlink::Socket socket) : socket_{std::move(socket)} {}
 
   /// Returns the services in one of the sets, or nothing if the kernel has no table.
   std::optional<std::set<Vip>> read_services(const char* set);
+  Result<std::set<IpAddress>> read_senders() { return read_addresses(socket_, kSenderSet); }
 
   /// `next_hops` has all other nodes of the plan, and a node's entry never changes. With `verify`,
   /// compares everything with the kernel.

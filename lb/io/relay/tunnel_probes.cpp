@@ -9,13 +9,11 @@
 #include <sys/socket.h>
 
 #include "base/io/netlink.hpp"
-#include "base/io/nft/fields.hpp"
-#include "base/io/nft/table_names.hpp"
-#include "base/io/nft/tables.hpp"
 #include "base/io/unique_fd.hpp"
 #include "base/vxlan.hpp"
 #include "lb/core/direct_return.hpp"
 #include "lb/io/relay/return_rules.hpp"
+#include "lb/io/relay/return_table.hpp"
 
 namespace muster::lb::relay {
 namespace {
@@ -79,17 +77,7 @@ void send_probes(const IpAddress& self, const std::vector<IpAddress>& nodes) {
 }
 
 Result<std::set<IpAddress>> read_probe_senders(netlink::Socket& netfilter) {
-  namespace nftables = muster::nft;
-  std::set<IpAddress> senders;
-  const auto add = [&senders](netlink::Bytes element) {
-    netlink::Bytes key = nftables::data_of(element, NFTA_SET_ELEM_KEY);
-    if (const auto address = nftables::read_address(key, Family::v4)) senders.insert(*address);
-  };
-  const auto done =
-      nftables::dump_set(netfilter, Family::v4, nftables::kReturnTable, kProbeSet,
-                         [&add](const auto& message) { nftables::each_element(message, add); });
-  if (!done) return done.error();
-  return senders;
+  return read_addresses(netfilter, kProbeSet);
 }
 
 }  // namespace muster::lb::relay

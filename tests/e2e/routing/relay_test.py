@@ -147,6 +147,12 @@ def new_sources(host, address, count=20):
         return clients.sources()
 
 
+def send_to_tunnel(sender, node, packet):
+    payload = vxlan_payload(node.address, packet)
+    with sender.open_socket(socket.SOCK_DGRAM) as outer:
+        outer.sendto(payload[:4] + struct.pack("!I", VNI << 8) + payload[8:], (node.address, PORT))
+
+
 def problem_kinds(node):
     return {problem["kind"] for problem in node.get("/v1/status")["problems"]}
 
@@ -197,10 +203,8 @@ def test_tunnel_accepts_only_nodes_and_only_these_vips(site, app):
         address = app.report(3, 5301)
         app.wait_for_kernels()
 
-        def send(sender, source, destination, port, text):
-            payload = vxlan_payload(node.address, udp_packet(source, destination, port, text))
-            with sender.open_socket(socket.SOCK_DGRAM) as outer:
-                outer.sendto(payload[:4] + struct.pack("!I", VNI << 8) + payload[8:], (node.address, PORT))
+        def send(sender, *packet):
+            send_to_tunnel(sender, node, udp_packet(*packet))
 
         send(site.router, CLIENT, address, 80, b"not from a node")
         send(entry, CLIENT, node.address, 5301, b"not to a VIP")
@@ -211,6 +215,22 @@ def test_tunnel_accepts_only_nodes_and_only_these_vips(site, app):
         server.settimeout(0.5)
         with pytest.raises(TimeoutError):
             server.recv(100)
+
+
+def test_tunnel_accepts_nothing_from_containers_even_on_a_node_without_the_key():
+    with Site(3, DIRECT_RETURN, OVERLAY_CONFIG) as site:
+        entry, node, plain = site.nodes
+        site.configure(plain, MASQUERADING)
+        site.start()
+        with node.open_socket(socket.SOCK_DGRAM, timeout=30) as server:
+            server.bind(("", 5303))
+            address = App(site).report(2, 5303)
+            wait_until(lambda: address in node.sh("nft list set ip muster_return served"), "the node serves the VIP")
+            for host in site.nodes:
+                for container in (site.add_container(host, "10.128."), site.add_bridge_container(host, 31200)[0]):
+                    send_to_tunnel(container, node, udp_packet(CLIENT, address, 80, f"from a container on {host.address}".encode()))
+            send_to_tunnel(entry, node, udp_packet(CLIENT, address, 80, b"valid"))
+            assert server.recv(100) == b"valid"
 
 
 def test_local_containers_never_enter_the_tunnel(site, app):

@@ -251,6 +251,19 @@ TEST_CASE_FIXTURE(Planning, "direct return: a stopped daemon's node relays while
   CHECK(plan().direct == std::set{vip});
 }
 
+TEST_CASE_FIXTURE(Planning, "direct return: only nodes that relay, or did recently, may send") {
+  nodes.members = {{node_address(2), true}, {node_address(3), true}, {node_address(4), false}};
+  planner.adopt_senders({node_address(5)}, now);
+  plan();
+  nodes.members[node_address(3)] = false;
+  now += kFormerRelayTime - Duration{1};
+  plan();
+  CHECK(planner.senders() == std::set{node_address(2), node_address(3), node_address(5)});
+  now += Duration{1};
+  plan();
+  CHECK(planner.senders() == std::set{node_address(2)});
+}
+
 TEST_CASE_FIXTURE(Planning, "direct return: a dead host does not change the mode") {
   apply(added(task_on(2, 1)));
   apply(added(task_on(3, 2)));
