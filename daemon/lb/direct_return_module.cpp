@@ -225,7 +225,9 @@ asio::awaitable<void> DirectReturnModule::watch_tables(nft::TableWatch watch) {
     const nft::TableWatch::Changes changes = watch.drain();
     if (changes.firewall || changes.lost) has_firewall_changed_ = true;
     if (!changes.foreign && !changes.lost) continue;
-    if (applied_ && obstacle().empty()) (void)lb::relay::hold_packets_if_flushed(applied_->plan);
+    // Even a node that does not relay may have the device, which accepts anything without a table.
+    const bool is_relaying = applied_ && obstacle().empty();
+    (void)lb::relay::hold_packets_if_flushed(is_relaying ? applied_->plan : lb::ReturnPlan{});
     recheck_.tables = true;
     wake();
   }

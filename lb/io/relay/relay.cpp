@@ -123,6 +123,7 @@ std::optional<Relay::Inherited> Relay::adopt() {
   auto services = tables_.read_services(kServiceSet);
   auto direct = tables_.read_services(kDirectSets.front());
   auto senders = tables_.read_senders();
+  if (nodes && !services) (void)hold_packets_if_flushed({});  // the first plan can take long
   if (!nodes || !services || !direct || !senders) return std::nullopt;
   return Inherited{*std::move(services), *std::move(direct), *std::move(nodes),
                    std::move(*senders)};
@@ -212,7 +213,14 @@ Result<void> hold_packets_if_flushed(const ReturnPlan& plan) {
   netlink::Writer out;
   muster::nft::begin_batch(out, socket->next_sequence());
   write_holding_table(out, *socket, addresses);
-  return muster::nft::commit(*socket, out);
+  if (const auto done = muster::nft::commit(*socket, out); !done) return done;
+  const auto ipv6_table = muster::nft::read_table(*socket, Family::v6, muster::nft::kReturnTable);
+  if (!ipv6_table) return ipv6_table.error();
+  if (ipv6_table->there) return {};
+  netlink::Writer ipv6;  // separate, because the kernel may lack IPv6
+  muster::nft::begin_batch(ipv6, socket->next_sequence());
+  write_ipv6_table(ipv6, *socket);
+  return muster::nft::commit(*socket, ipv6);
 }
 
 /// The device goes first, so that its port is never open without the source filter.

@@ -57,6 +57,7 @@ class Relay {
     std::set<IpAddress> senders;
   };
   /// Returns what a previous run relays, or nothing unless it has left the device and the table.
+  /// Blocks a device that has lost its table.
   std::optional<Inherited> adopt();
 
   Obstacle reconcile(const RelaySpec& spec, Recheck recheck, TimePoint now);

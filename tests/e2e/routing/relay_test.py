@@ -346,6 +346,23 @@ def test_damage_is_repaired(site, app, damage):
         assert new_sources(site.client, app.address) == {CLIENT}
 
 
+def test_starting_daemon_blocks_a_tunnel_without_rules_before_it_has_the_state():
+    with Site(1, DIRECT_RETURN) as site:
+        site.start()
+        node = site.nodes[0]
+        node.stop()
+        node.sh("nft flush ruleset")
+        with filter_rules(site.router, "input", "tcp dport 5050 drop"), node.open_socket(socket.SOCK_DGRAM, timeout=0.5) as server:
+            server.bind(("", 5304))
+            node.start()
+            wait_until(lambda: node.get("/v1/status"), "the daemon has started")
+            send_to_tunnel(site.router, node, udp_packet(CLIENT, node.address, 5304, b"not from a node"))
+            with pytest.raises(TimeoutError):
+                server.recv(100)
+            assert "ip6 muster_return" in node.sh("nft list tables")
+        wait_until(lambda: has_lease(node), "the node has its rules")
+
+
 def test_saved_ruleset_loads_without_the_device(site, app):
     app.launch(2, 3)
     app.wait_for_mode("direct")
