@@ -23,7 +23,7 @@ using nftables::kReturnTable;
 using nftables::kTypeIpv4;
 using nftables::kTypeService;
 
-/// After conntrack (-200), and before muster_outside resets unknown connections (-150).
+/// After conntrack (-200), and before muster_outside marks unknown connections (-140).
 constexpr std::int32_t kRelayPriority = -160;
 /// After the masquerading of hairpin connections (90), and before that of outside clients (110).
 constexpr std::int32_t kKeepSourcePriority = 96;
