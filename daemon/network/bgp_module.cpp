@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "base/io/task_group.hpp"
-#include "daemon/lb/direct_return_module.hpp"
 #include "daemon/lb/lb_module.hpp"
+#include "daemon/relay/direct_return_module.hpp"
 #include "daemon/state/cluster_state.hpp"
 #include "network/io/bgp/vip_lease.hpp"
 #include "network/io/bgp/vip_obstacles.hpp"

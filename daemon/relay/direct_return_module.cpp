@@ -1,4 +1,4 @@
-#include "daemon/lb/direct_return_module.hpp"
+#include "daemon/relay/direct_return_module.hpp"
 
 #include <algorithm>
 #include <spdlog/spdlog.h>

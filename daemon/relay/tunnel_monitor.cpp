@@ -1,4 +1,4 @@
-#include "daemon/lb/tunnel_monitor.hpp"
+#include "daemon/relay/tunnel_monitor.hpp"
 
 #include <algorithm>
 #include <exception>
@@ -15,9 +15,9 @@
 #include "base/text.hpp"
 #include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
-#include "daemon/lb/direct_return_module.hpp"
 #include "daemon/queries/port_paths.hpp"
 #include "daemon/queries/query_module.hpp"
+#include "daemon/relay/direct_return_module.hpp"
 #include "lb/io/relay/return_rules.hpp"
 #include "lb/io/relay/tunnel_probes.hpp"
 
