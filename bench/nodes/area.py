@@ -4,6 +4,7 @@ The next daemon starts whenever the cores have had idle time, so the start keeps
 and a task for each node. Once all nodes are ready, each round adds a task, and then each round kills a daemon. A sample is the time
 until the last node has logged the result. The machine must be otherwise idle. MUSTER_NODES sets another size.
 """
+import math
 import os
 import pathlib
 import random
@@ -27,23 +28,29 @@ START_INTERVAL = 0.1  # /proc/stat counts in steps of 10 ms
 MIN_IDLE_SHARE = 0.05  # of the last interval, to start another daemon
 MAX_START_PAUSE = 30  # seconds without idle time, after which the machine counts as full
 ROUND_SECONDS = 1.5  # the logs are read afterwards, so that reading does not compete with the daemons
+SAMPLE_INTERVAL = 0.02  # of the CPU usage during a round
+FIRST_ALERT_SECONDS = 0.57  # the failure detector's waiting time, during which a death causes no work
 NOT_SEEN = 9.9  # seconds recorded for a node that logged no result
 DEATH = re.compile(r"^gossip: node \S+ at ([0-9.]+):\d+ is (?:daemon_down|host_down)$")
 
 
 class CpuUsage:
-    """Measures the share of time that all cores were busy since construction."""
+    """Samples the idle time of all cores, beginning at construction."""
 
     def __init__(self) -> None:
-        self._began, self._idle = time.monotonic(), self._idle_seconds()
+        self._samples: list[tuple[float, float]] = []  # the time, and the idle seconds until then
+        self.sample()
 
-    @staticmethod
-    def _idle_seconds() -> float:
+    def sample(self) -> None:
         idle, waiting_for_io = pathlib.Path("/proc/stat").read_text().split(maxsplit=6)[4:6]
-        return (int(idle) + int(waiting_for_io)) / os.sysconf("SC_CLK_TCK")
+        self._samples.append((time.time(), (int(idle) + int(waiting_for_io)) / os.sysconf("SC_CLK_TCK")))
 
-    def busy_share(self) -> float:
-        return 1 - (self._idle_seconds() - self._idle) / (time.monotonic() - self._began) / (os.cpu_count() or 1)
+    def busy_share(self, since: float = 0, until: float = math.inf) -> float:
+        """Returns the share of time that the cores were busy, between the samples that enclose this period."""
+        self.sample()
+        first = max((sample for sample in self._samples if sample[0] <= since), default=self._samples[0])
+        last = min((sample for sample in self._samples if sample[0] > until), default=self._samples[-1])
+        return 1 - (last[1] - first[1]) / (last[0] - first[0]) / (os.cpu_count() or 1)
 
 
 def task(number: int, nodes: int) -> mesos.Json:
@@ -77,11 +84,13 @@ def debug_log(node: Node) -> list[tuple[float, str]]:
     return [(parse_timestamp(match[1]), match[2]) for match in map(DEBUG_LINE.match, lines) if match]
 
 
-def timed(action: Callable[[], object]) -> float:
+def timed(action: Callable[[], object], usage: CpuUsage) -> float:
     """Performs one round, and returns its start time."""
     began = time.time()
     action()
-    time.sleep(ROUND_SECONDS)
+    while time.time() < began + ROUND_SECONDS:
+        time.sleep(SAMPLE_INTERVAL)
+        usage.sample()
     return began
 
 
@@ -95,8 +104,9 @@ def dead_address(text: str) -> str | None:
     return match[1] if match else None
 
 
-def time_row(name: str, figure: str, samples: list[float]) -> Any:
-    return Row(name, figure, f"{max(samples):.3f} s", f"{MAX_SECONDS} s", max(samples), MAX_SECONDS, details=f"median {statistics.median(samples):.3f} s")
+def time_row(name: str, figure: str, samples: list[float], remark: str = "") -> Any:
+    return Row(name, figure, f"{max(samples):.3f} s", f"{MAX_SECONDS} s", max(samples), MAX_SECONDS,
+               details=f"median {statistics.median(samples):.3f} s{remark}")
 
 
 def measure(bench: Any, lan: Lan) -> list[Any]:
@@ -109,13 +119,13 @@ def measure(bench: Any, lan: Lan) -> list[Any]:
                    f"node {node.number} has all members and backends", interval=0.5)
     time.sleep(bench.size(10, 1))  # the heartbeat subscriptions of a growing cluster expire
     usage = CpuUsage()
-    changes = [timed(lambda: lan.master.publish({"type": "TASK_ADDED", "task_added": {"task": task(count + number, count)}}))
+    changes = [timed(lambda: lan.master.publish({"type": "TASK_ADDED", "task_added": {"task": task(count + number, count)}}), usage)
                for number in range(bench.rounds)]
     busy = usage.busy_share()
     for node in nodes:  # the log does not say which change a kernel has
         assert node.api.get("/v1/status")["lb"]["backends"] == count + bench.rounds, f"node {node.number} is missing a new backend"
     lateness = max(node.api.metric("muster_gossip_worst_lateness_seconds") or 0 for node in nodes)
-    killed = {node.address: timed(node.kill) for node in random.Random(1).sample(nodes, bench.rounds)}
+    killed = {node.address: timed(node.kill, usage) for node in random.Random(1).sample(nodes, bench.rounds)}
 
     logs = {node.address: debug_log(node) for node in nodes}
     survivors = [log for address, log in logs.items() if address not in killed]
@@ -125,11 +135,13 @@ def measure(bench: Any, lan: Lan) -> list[Any]:
             false_deaths.setdefault(address, when)
     for address, when in false_deaths.items():
         bench.note(f"{address} was declared dead {when - started[address]:.1f} s after its start")
+    detection = {began: slowest(survivors, began, lambda text: dead_address(text) == address) for address, began in killed.items()}
+    busy_with_alerts = statistics.median(usage.busy_share(began + min(FIRST_ALERT_SECONDS, took), began + took) for began, took in detection.items())
     return [Row(ROWS[0], f"live nodes declared dead, {count} nodes", f"{len(false_deaths)} of {count}", "0", len(false_deaths), 0,
                 details=f"{start}, afterwards {busy:.0%}; the latest heartbeat was {lateness:.3f} s late"),
             time_row(ROWS[1], f"new task in all {count} kernels, max", [slowest(list(logs.values()), began, KERNEL_UPDATED.__eq__) for began in changes]),
-            time_row(ROWS[2], f"killed daemon detected by all of {count} nodes, max",
-                     [slowest(survivors, began, lambda text: dead_address(text) == address) for address, began in killed.items()])]
+            time_row(ROWS[2], f"killed daemon detected by all of {count} nodes, max", list(detection.values()),
+                     f"; the cores were {busy_with_alerts:.0%} busy while the alerts spread")]
 
 
 def run(bench: Any) -> list[Any]:
