@@ -275,7 +275,7 @@ std::optional<firewall::Packet> packet_from_peer(const Config& config) {
   for (const IpAddress& peer : likely_peers(config, *own)) {
     const auto route = firewall::find_egress(peer);
     if (!route || route->link == "lo") continue;
-    const firewall::Packet packet{peer, *own, route->link, {}, Protocol::tcp, gossip_port};
+    firewall::Packet packet{peer, *own, route->link, {}, Protocol::tcp, gossip_port};
     // A firewall that drops this address's gossip may just not count it as a node.
     if (network::check_firewall({network::RequiredFlow{"gossip", packet, {}}}).empty())
       return packet;
