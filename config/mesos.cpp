@@ -5,8 +5,11 @@
 namespace muster::config {
 namespace {
 
-bool has_tls_files(const http::Access& access) {
-  return !access.ca_file.empty() || !access.cert_file.empty();
+/// Returns true if TLS files are set, and plain HTTP would expose a password or a token. Without
+/// such a secret, the files may be unused and need not fit a server that also accepts HTTP.
+bool implies_tls(const http::Access& access) {
+  const bool has_secret = !access.secret_file.empty() || !access.token_file.empty();
+  return has_secret && (!access.ca_file.empty() || !access.cert_file.empty());
 }
 
 Verdict read_zookeeper_url(Section& mesos, const std::string& text, Config::Mesos& out) {
@@ -38,7 +41,7 @@ void read_mesos_agent(Section& mesos, Config::Mesos& out) {
   mesos.text(
       "agent", text,
       {"URL of the local Mesos agent, for `source = \"agent\"` and the check of its CNI options",
-       "`node.agent`; HTTPS if an `agent_*` TLS file is set"});
+       "`node.agent`; HTTPS with an `agent_*` TLS file and password or token"});
   if (text.find('@') != std::string::npos) {
     mesos.fail(
         "agent",
@@ -54,7 +57,7 @@ void read_mesos_agent(Section& mesos, Config::Mesos& out) {
       mesos, "agent_",
       {.server = "the Mesos agent", .username_note = "; master credentials are never reused"},
       out.agent_access);
-  out.agent_prefers_tls = !out.agent && has_tls_files(out.agent_access);
+  out.agent_prefers_tls = !out.agent && implies_tls(out.agent_access);
 }
 
 }  // namespace
@@ -102,7 +105,7 @@ void read_mesos(Section mesos, Config::Mesos& out) {
                  {"File with `user:password` for ZooKeeper digest authentication", "none"});
   mesos.boolean("https", out.zookeeper_https,
                 {"Connect to masters found through ZooKeeper over HTTPS, by host name. If "
-                 "this key is unset and `ca_file` or `cert_file` is set, muster uses HTTPS unless "
+                 "this key is unset, a TLS file with a password or token selects HTTPS, unless "
                  "a master has no TLS"});
   read_credentials(mesos, "",
                    {.server = "the masters",
@@ -110,7 +113,7 @@ void read_mesos(Section mesos, Config::Mesos& out) {
                              "unchanged if it starts with `token=` (DC/OS)",
                     .ca_note = ". Verification cannot be disabled"},
                    out.access);
-  out.prefers_tls = out.zookeeper && !mesos.has("https") && has_tls_files(out.access);
+  out.prefers_tls = out.zookeeper && !mesos.has("https") && implies_tls(out.access);
   std::string source = "master";
   mesos.choice("source", {"master", "agent"}, source,
                {"Source of this node's tasks: `\"master\"`, or `\"agent\"` to poll the local Mesos "

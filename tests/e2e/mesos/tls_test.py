@@ -81,20 +81,37 @@ def problems(daemon, kind):
 
 
 @pytest.mark.parametrize("scheme", ["https", "http"])
-def test_tls_files_select_tls_unless_the_server_has_none(files, scheme):
+def test_credentials_and_tls_files_select_tls_unless_the_server_has_none(files, scheme):
     has_tls = scheme == "https"
+    token = files / "token"
+    token.write_text("a-token")
+    token.chmod(0o600)
     with MesosServer(5050, MASTER_STATE, has_tls and files / "localhost.pem") as master, \
             MesosServer(5051, AGENT_STATE, has_tls and files / "node.pem") as agent, \
             mesos_masters.ZooKeeper("127.0.0.1") as zookeeper, Daemon(files) as daemon:
         zookeeper.register([master])
         daemon.start(BASE + f'[mesos]\nmasters = "zk://127.0.0.1/mesos"\nmode = "poll"\nca_file = "{files}/localhost.ca"\n'
-                     f'source = "agent"\nagent_ca_file = "{files}/node.ca"\n')
+                     f'token_file = "{token}"\nsource = "agent"\nagent_ca_file = "{files}/node.ca"\nagent_token_file = "{token}"\n')
         assert (done := gate()).returncode == 0, done
         assert master.schemes == agent.schemes == {scheme}
         if has_tls:
             assert not problems(daemon, "config")
         else:
             daemon.wait_until(lambda: mentions(problems(daemon, "config"), "mesos.https", "mesos.agent"))
+
+
+@pytest.mark.parametrize("pem", [None, "node.pem"], ids=["no_tls", "other_certificate"])
+def test_tls_files_without_credentials_keep_http(files, pem):
+    with MesosServer(5050, MASTER_STATE, pem and files / pem) as master, \
+            MesosServer(5051, AGENT_STATE, pem and files / pem) as agent, \
+            mesos_masters.ZooKeeper("127.0.0.1") as zookeeper, Daemon(files) as daemon:
+        zookeeper.register([master])
+        daemon.start(BASE + f'[mesos]\nmasters = "zk://127.0.0.1/mesos"\nmode = "poll"\nca_file = "{files}/localhost.ca"\n'
+                     f'source = "agent"\nagent_ca_file = "{files}/localhost.ca"\n')
+        daemon.wait_until(lambda: master.schemes and agent.schemes, "the daemon queries both servers")
+        assert (done := gate()).returncode == 0, done
+        assert master.schemes == agent.schemes == {"http"}
+        assert not problems(daemon, "config")
 
 
 def test_gate_fails_for_an_agent_handshake_but_not_for_a_closed_port(files):

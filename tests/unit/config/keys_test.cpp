@@ -180,19 +180,27 @@ Config config_with(std::vector<std::string> set) {
                       {.environment = {}, .set = std::move(set)});
 }
 
-TEST_CASE("TLS files select TLS only if no key names the scheme") {
+TEST_CASE("TLS files select TLS only with a secret, and if no key names the scheme") {
   const std::string zookeeper = "mesos.masters=zk://a/mesos";
   const std::string ca = "mesos.ca_file=/c";
-  CHECK(config_with({zookeeper, ca}).mesos.prefers_tls);
-  CHECK(config_with({zookeeper, "mesos.cert_file=/c", "mesos.key_file=/k"}).mesos.prefers_tls);
-  CHECK_FALSE(config_with({zookeeper, "mesos.token_file=/t"}).mesos.prefers_tls);
-  CHECK_FALSE(config_with({zookeeper, ca, "mesos.https=true"}).mesos.prefers_tls);
-  CHECK_FALSE(config_with({zookeeper, ca, "mesos.https=false"}).mesos.prefers_tls);
-  CHECK_FALSE(config_with({ca}).mesos.prefers_tls);
+  const std::string token = "mesos.token_file=/t";
+  CHECK(config_with({zookeeper, ca, token}).mesos.prefers_tls);
+  CHECK(
+      config_with({zookeeper, ca, "mesos.username=u", "mesos.password_file=/p"}).mesos.prefers_tls);
+  CHECK(
+      config_with({zookeeper, token, "mesos.cert_file=/c", "mesos.key_file=/k"}).mesos.prefers_tls);
+  CHECK_FALSE(config_with({zookeeper, ca}).mesos.prefers_tls);
+  CHECK_FALSE(config_with({zookeeper, token}).mesos.prefers_tls);
+  CHECK_FALSE(config_with({zookeeper, ca, token, "mesos.https=true"}).mesos.prefers_tls);
+  CHECK_FALSE(config_with({zookeeper, ca, token, "mesos.https=false"}).mesos.prefers_tls);
+  CHECK_FALSE(config_with({ca, token}).mesos.prefers_tls);
   const std::string agent_ca = "mesos.agent_ca_file=/c";
-  CHECK(config_with({agent_ca}).mesos.agent_prefers_tls);
-  CHECK_FALSE(config_with({ca}).mesos.agent_prefers_tls);
-  CHECK_FALSE(config_with({agent_ca, "mesos.agent=http://a:5051"}).mesos.agent_prefers_tls);
+  const std::string agent_token = "mesos.agent_token_file=/t";
+  CHECK(config_with({agent_ca, agent_token}).mesos.agent_prefers_tls);
+  CHECK_FALSE(config_with({agent_ca, token}).mesos.agent_prefers_tls);
+  CHECK_FALSE(config_with({ca, agent_token}).mesos.agent_prefers_tls);
+  CHECK_FALSE(
+      config_with({agent_ca, agent_token, "mesos.agent=http://a:5051"}).mesos.agent_prefers_tls);
 }
 
 TEST_CASE("the table lists every key") {
