@@ -35,6 +35,14 @@ void check_dns_over_tcp(const config::Config& config, std::vector<PreflightResul
   }
 }
 
+/// A node that cannot sign records never connects. An edge node still has `marathon.urls`.
+bool may_query_marathon(const config::Config& config) {
+  const config::Config::Gossip& gossip = config.gossip;
+  const bool may_sign =
+      !gossip.enabled || gossip.publishers.empty() || !gossip.signing_key_file.empty();
+  return may_sign && !config.marathon.urls.empty();
+}
+
 /// One server is enough, because the others may be down for maintenance.
 void check_marathon_port(const config::Config& config, std::vector<PreflightResult>& found) {
   std::vector<std::string> errors;
@@ -46,7 +54,7 @@ void check_marathon_port(const config::Config& config, std::vector<PreflightResu
     for (const IpAddress& address : addresses) servers.push_back({address, url.port});
   }
   const std::vector<Probe> probes = connect_to(servers, kConnectLimit);
-  if (config.marathon.urls.empty() || std::ranges::any_of(probes, &Probe::accepted)) return;
+  if (std::ranges::any_of(probes, &Probe::accepted)) return;
   for (std::size_t i = 0; i < servers.size(); ++i) {
     errors.push_back(describe_connection(servers[i], probes[i]));
   }
@@ -87,7 +95,7 @@ std::vector<PreflightResult> advise_on_ingress_ports(const config::Config& confi
 std::vector<PreflightResult> check_connections(const config::Config& config) {
   std::vector<PreflightResult> found;
   check_dns_over_tcp(config, found);
-  check_marathon_port(config, found);
+  if (may_query_marathon(config)) check_marathon_port(config, found);
   return found;
 }
 

@@ -4,9 +4,9 @@ import re
 
 import pytest
 
-from testkit import MUSTER, SOURCE, line_mentions, wait_until
+from testkit import MUSTER, SOURCE, line_mentions, run, wait_until
 from testkit.cluster import app
-from testkit.installation import basic_installation, container_app
+from testkit.installation import FILES, basic_installation, container_app
 from testkit.skips import require_release
 
 UDP_APP = {"id": "/echo", "cmd": "exec muster-dev serve --udp $PORT0", "instances": 3,
@@ -65,6 +65,23 @@ def test_default_deny_leaves_the_vip_of_a_bridge_app_to_test():
     with basic_installation(apps, config='[policy]\nmode = "enforce"\ndefault_deny = true\n') as site:
         start_and_verify(site)
         assert line_mentions(connectivity(site)[1], "reaches", "bridge.marathon:80")
+
+
+def test_node_without_a_signing_key_passes_although_it_cannot_reach_marathon():
+    with basic_installation([app()], options=["--marathon"]) as site:
+        site.keeps_state = True
+        key = run(MUSTER, "keys", "new", check=True).stdout
+        public_key = run(MUSTER, "keys", "public", input=key, check=True).stdout.strip()
+        site.stop()
+        for node in site.cluster.nodes:
+            site.settings[node]["gossip.publishers"] = [public_key]
+        site.settings[1]["gossip.signing_key_file"] = f"{FILES}/signing.key"
+        site.files[1]["signing.key"] = key
+        site.block(3, "tcp dport 8080", "reject", "output")
+        site.start()
+        site.wait_until_verified()
+        site.block(1, "tcp dport 8080", "reject", "output")
+        assert (done := site.muster(1, "check")).returncode != 0 and "Marathon is unreachable" in done.stdout, done
 
 
 def ansible_checks():
