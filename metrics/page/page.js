@@ -203,7 +203,7 @@ function show(answering) {
   if (!answering) return;
   showTop(latest);
   const perSecond = rates.sum(latest.vips.map(vipKey));
-  showFigures({...latest, perSecond});
+  showFigures({...latest, vips, perSecond});
   vipsView.show(vips, latest.status.cluster?.complete !== false, latest.more);
   nodesView.show(latest.nodes, place);
   refreshTasks();

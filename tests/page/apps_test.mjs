@@ -80,6 +80,7 @@ test('the VIP of an app in a crash loop has a red row, also while it has no task
     await page.locator('#vips-list li').first().waitFor();
     const rows = await page.locator('#vips-list summary').evaluateAll((all) => all.map((row) => `${row.querySelector('b').textContent} ${row.querySelector('.dot').dataset.state}`));
     assert.deepEqual(rows, ['cart.marathon:80 bad', 'orders.marathon:80 bad', 'web.marathon:80 good']);
+    assert.equal(await page.locator('#figures div', {hasText: 'VIPs'}).locator('dd span').textContent(), '3');
     await page.locator('#health a[href*="orders.marathon"]').click();
     await page.locator('#vips-list details[open]', {hasText: 'the cause of crash_loop'}).waitFor();
   });
