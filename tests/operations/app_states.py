@@ -1,7 +1,9 @@
 """Checks that the state which each node reports for an app agrees with the results of the app's clients."""
 
+import bisect
 import collections
 import concurrent.futures
+import operator
 import threading
 import time
 from collections.abc import Iterable, Mapping
@@ -20,6 +22,8 @@ MARGIN = 8.0         # a state may change this much earlier or later than the cl
 MAX_GAP = 6.0        # a longer pause interrupts a series of requests or reports
 POLL_INTERVAL = 2.0
 
+START_TIME = operator.attrgetter("began")
+
 
 class Report(NamedTuple):
     node: int
@@ -36,7 +40,7 @@ class AppStateCheck:
     """Collects the results and reports of a whole run, because a failure can span several steps."""
 
     def __init__(self) -> None:
-        self._results: dict[Probe, list[Result]] = collections.defaultdict(list)
+        self._results: dict[Probe, list[Result]] = collections.defaultdict(list)  # sorted by START_TIME
         self._report_times: dict[int, list[float]] = collections.defaultdict(list)
         self._unchecked: list[Report] = []
         self._connected_since = 0.0
@@ -44,7 +48,7 @@ class AppStateCheck:
     def add_results(self, results: Iterable[Result]) -> None:
         for result in results:
             if result.probe.path is not Path.TASK_NAME:  # these requests bypass muster, and also reach unhealthy tasks
-                self._results[result.probe].append(result)
+                bisect.insort(self._results[result.probe], result, key=START_TIME)
 
     def take_violations(self, reports: Iterable[Report], now: float, was_connected: bool) -> list[Violation]:
         """Checks the reports that are old enough. `was_connected` says that all nodes could communicate since the last call."""
@@ -60,7 +64,7 @@ class AppStateCheck:
         return list({(one.kind, one.node, one.probe): one for one in found if one}.values())
 
     def _results_of(self, app_id: str, start: float, end: float) -> dict[Probe, list[Result]]:
-        return {probe: [result for result in results if start <= result.began <= end]
+        return {probe: results[bisect.bisect_left(results, start, key=START_TIME):bisect.bisect_right(results, end, key=START_TIME)]
                 for probe, results in self._results.items() if app_id.startswith(f"/{probe.service}-")}
 
     def _check_ok(self, report: Report, app_id: str) -> Violation | None:

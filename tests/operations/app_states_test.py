@@ -53,3 +53,19 @@ def test_an_app_may_fail_while_the_edge_node_is_off(ingress_seconds, expected):
     check.add_results(Result(Probe(2, Path.VIP, "shop"), second, BLUE) for second in range(100))
     check.add_results(Result(INGRESS, second, BLUE) for second in ingress_seconds)
     assert [violation.kind for violation in check.take_violations([Report(2, 50, {"/shop-blue": "failed"})], 100, True)] == expected
+
+
+def test_a_report_is_not_compared_with_the_whole_run():
+    """A slow check holds the interpreter's lock, and the clients' requests then time out."""
+    comparisons = []
+
+    class CountedTime(float):
+        def __le__(self, other):
+            comparisons.append(other)
+            return float(self) <= other
+
+    check = AppStateCheck()
+    check.add_results(Result(VIP, CountedTime(second), BLUE) for second in range(10_000))
+    reports = [Report(1, 9_900, {"/shop-blue": state}) for state in ("ok", "failed")]
+    assert [violation.kind for violation in check.take_violations(reports, 10_000, True)] == [Kind.REPORTED_FAILED]
+    assert len(comparisons) < 1_000
