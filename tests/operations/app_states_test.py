@@ -57,15 +57,17 @@ def test_an_app_may_fail_while_the_edge_node_is_off(ingress_seconds, expected):
 
 def test_a_report_is_not_compared_with_the_whole_run():
     """A slow check holds the interpreter's lock, and the clients' requests then time out."""
-    comparisons = []
+    examined = set()
 
-    class CountedTime(float):
-        def __le__(self, other):
-            comparisons.append(other)
-            return float(self) <= other
+    class ObservedResult(Result):
+        @property
+        def began(self):
+            examined.add(super().began)
+            return super().began
 
     check = AppStateCheck()
-    check.add_results(Result(VIP, CountedTime(second), BLUE) for second in range(10_000))
+    check.add_results(ObservedResult(VIP, second, BLUE) for second in range(10_000))
+    examined.clear()
     reports = [Report(1, 9_900, {"/shop-blue": state}) for state in ("ok", "failed")]
     assert [violation.kind for violation in check.take_violations(reports, 10_000, True)] == [Kind.REPORTED_FAILED]
-    assert len(comparisons) < 1_000
+    assert len(examined) < 100
