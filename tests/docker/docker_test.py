@@ -33,10 +33,11 @@ class Site:
         self.overlay, self.engines, self.containers, self.tasks = overlay, engines, {}, {}
         self.outputs = {}  # of the commands that ran during the setup, by node number and step
         self.static_vips = {}  # the addresses, by node number
+        self.completed_tasks = []
 
     def state(self):
         agents = [mesos.agent(node.address, node.number) for node in self.overlay.nodes]
-        return mesos.state(agents, list(self.tasks.values()), master=f"{UPSTREAM}:5050")
+        return mesos.state(agents, list(self.tasks.values()), master=f"{UPSTREAM}:5050", completed_tasks=list(self.completed_tasks))
 
     @property
     def vips(self):
@@ -59,7 +60,19 @@ class Site:
         if not host_port:
             fields["container"]["network_infos"] = [{"name": "dcos"}]
             fields["resources"] = {}
-        self.tasks[container.name] = mesos.task(f"{container.name}.1", ports, container.address if mapped else node.address, node.number, **fields)
+        address = container.address if mapped else node.address
+        self.tasks[container.name] = mesos.task(self.task_id(container.name), ports, address, node.number, **fields)
+
+    def task_id(self, name):
+        """Returns the ID of the app's current task, or of its next one. Mesos never runs a completed task again."""
+        return f"{name}.{1 + sum(task['name'] == name for task in self.completed_tasks)}"
+
+    def end_task(self, name):
+        """Reports the app's task as killed, if it has one. The daemon would hold tasks that only disappear, once there are many."""
+        if task := self.tasks.get(name):
+            task["state"] = task["statuses"][0]["state"] = "TASK_KILLED"
+            self.completed_tasks.append(task)
+            del self.tasks[name]
 
     def launch_apps(self, engine):
         number = engine.node.number
@@ -77,7 +90,7 @@ class Site:
         try:
             yield container
         finally:
-            self.tasks.pop(name, None)
+            self.end_task(name)
             container.remove()
 
 
@@ -490,11 +503,10 @@ def test_clients_behind_the_published_port_of_a_removed_container_are_reset(site
                        for client in clients.values() for address in ((vip, 80), (engine.node.address, 31002))]
         replacement = engine.launch("replacement", "bridge", 31003)
         stack.callback(replacement.remove)
-        stack.callback(site.tasks.pop, "replacement")
+        stack.callback(site.end_task, "replacement")
         site.report(replacement, vip, 31003)
         engine.docker("rm", "--force", "stopped")
-        site.tasks["stopped"]["state"] = site.tasks["stopped"]["statuses"][0]["state"] = "TASK_KILLED"
-        stack.callback(site.tasks.pop, "stopped")
+        site.end_task("stopped")
         wait_until(lambda: all(has_ended(one.client) for one in connections), "the connections end",
                    detail=lambda: [has_ended(one.client) for one in connections])
 
@@ -550,7 +562,8 @@ def test_policy_protects_containers_from_neighbors_and_other_nodes(site):
         assert "refused" in request(remote, "tcp", db.address, PORT, timeout=10)
         published = {"type": "DOCKER", "network_infos": [{"name": "dcos"}],
                      "docker": {"network": "USER", "port_mappings": [{"host_port": 31050, "container_port": PORT, "protocol": "tcp"}]}}
-        site.tasks["db"] = mesos.task("db.1", [mesos.port(31050)], db.address, 1, labels=mesos.labels({"MUSTER_GROUP": "db"}), container=published)
+        site.tasks["db"] = mesos.task(site.task_id("db"), [mesos.port(31050)], db.address, 1, labels=mesos.labels({"MUSTER_GROUP": "db"}),
+                                      container=published)
         trace = functools.partial(first.node.run, MUSTER, "trace", "--from", remote.address, f"{first.node.address}:31050")
         wait_until(lambda: "denied" in trace().stdout, detail=trace, interval=1)
 
