@@ -48,11 +48,17 @@ def test_burst_for_a_large_vip(namespaces, directory):
         def updates():
             return daemon.metric("muster_lb_applied_changes_total")
 
-        before = updates()
-        for number in range(INITIAL, INITIAL + BURST):
-            master.publish({"type": "TASK_ADDED", "task_added": {"task": large_app_task(number)}})
-        daemon.wait_until(lambda: has_arrived(daemon, f"app=app0&instances={INITIAL + BURST}"), "the burst has arrived", interval=0.001)
+        def add_tasks(first, poll_interval):
+            for number in range(first, first + BURST):
+                master.publish({"type": "TASK_ADDED", "task_added": {"task": large_app_task(number)}})
+            daemon.wait_until(lambda: has_arrived(daemon, f"app=app0&instances={first + BURST}"), "the burst has arrived", interval=poll_interval)
+
+        add_tasks(INITIAL, poll_interval=0.001)
         assert daemon.get("/v1/status")["lb"]["backends"] == len(tasks) + BURST
+
+        # The daemon buffers only while updates take half of its time. In a slow build, frequent queries would take more.
+        before = updates()
+        add_tasks(INITIAL + BURST, poll_interval=1)
         assert updates() - before < BURST / 2
 
         stopped = threading.Event()
