@@ -66,15 +66,24 @@ TEST_CASE("a probe without a free descriptor ejects nothing, and gives no diagno
       context.get_executor(), BackendProber::Options{BackendProber::kTimeout, true});
   std::vector<ProbeResult> results;
   std::vector<std::optional<ProbeResult>> diagnoses;
+  const auto start_probes = [&](bool is_protected) {
+    prober->start(backend, is_protected, [&](ProbeResult result) { results.push_back(result); });
+    prober->connect(backend, is_protected,
+                    [&](const ErrorCode& error) { diagnoses.push_back(diagnose_probe(error)); });
+  };
+  // UBSan opens a pipe when it first checks a dynamic type, so these probes run before the limit.
+  start_probes(false);
+  context.run();
+  REQUIRE(diagnoses == std::vector{std::optional{ProbeResult::accepted}});
+  context.restart();
+  results.clear();
+  diagnoses.clear();
+
   rlimit original{};
   REQUIRE(getrlimit(RLIMIT_NOFILE, &original) == 0);
   const rlimit exhausted{0, original.rlim_max};
   REQUIRE(setrlimit(RLIMIT_NOFILE, &exhausted) == 0);
-  for (const bool is_protected : {false, true}) {
-    prober->start(backend, is_protected, [&](ProbeResult result) { results.push_back(result); });
-    prober->connect(backend, is_protected,
-                    [&](const ErrorCode& error) { diagnoses.push_back(diagnose_probe(error)); });
-  }
+  for (const bool is_protected : {false, true}) start_probes(is_protected);
   REQUIRE(setrlimit(RLIMIT_NOFILE, &original) == 0);
   context.run();
   CHECK(results == std::vector{ProbeResult::accepted, ProbeResult::accepted});
