@@ -83,6 +83,7 @@ def burst_seconds(node: Node, feature: Feature, events: list[Json], instances: i
     readings = [node.daemon.cpu_seconds()]
     for event in events:
         node.master.publish(event)
+    time.sleep(QUIET_SECONDS)  # this period always counts, because a cheap burst would pass for a quiet period
 
     def is_applied() -> bool:
         readings.append(wait_until_quiet(node))
