@@ -86,6 +86,7 @@ AppFactList find_masquerading_apps(const lb::Balancer& balancer, const AppTracke
     const auto mode = balancer.return_mode(vip);
     // A node that cannot relay has a problem of its own.
     if (!mode || mode->is_direct() || mode->reason == MasqueradeReason::cannot_relay) continue;
+    if (mode->reason == MasqueradeReason::pending) continue;  // part of every app's start
     if (!is_publisher && mode->reason != MasqueradeReason::disabled) continue;
     const std::string label = balancer.targets_of(vip).label;
     const std::string cause = "on node " + node + ", VIP " + label +

@@ -200,11 +200,12 @@ ReturnPlan ReturnPlanner::plan(const VipTable& table, const AppliedTable& applie
     for (const Vip& vip : vips) {
       if (has_local_slot(table, applied, vip)) plan.served.insert(vip);
       if (!requested.contains(vip)) continue;
-      modes_[vip] = placement.obstacle.value_or(ReturnMode{});
       // Without a usable task, this node's own rules refuse the connection immediately.
       const auto slots = applied.find(vip);
       const bool has_slots = slots != applied.end() && slots->second.selector;
-      if (!placement.obstacle && has_slots) plan.direct.insert(vip);
+      modes_[vip] = placement.obstacle.value_or(has_slots ? ReturnMode{}
+                                                          : ReturnMode{MasqueradeReason::pending});
+      if (modes_[vip].is_direct()) plan.direct.insert(vip);
     }
     for (const RankedNode& node : placement.ranking) ranked.insert(node.address);
     plan.rankings.emplace(address, std::move(placement.ranking));

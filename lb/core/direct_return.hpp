@@ -71,7 +71,8 @@ class ReturnPlanner {
   /// `applied` has the slots that are in the kernel.
   ReturnPlan plan(const VipTable& table, const AppliedTable& applied, const RelayNodes& nodes,
                   TimePoint now);
-  /// Returns the result of the last plan() for each VIP that has the option.
+  /// Returns the result of the last plan() for each VIP that has the option. A VIP without slots is
+  /// `pending`, because the plan would masquerade its first connections.
   const std::map<Vip, ReturnMode>& modes() const noexcept { return modes_; }
   /// Returns the members that were able to relay within kFormerRelayTime of the last plan(). Other
   /// members have no source filter, so their containers can send to the tunnel with their address.

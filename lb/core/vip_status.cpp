@@ -50,6 +50,17 @@ VipStatus planned_status(const VipTable& table, const Vip& vip) {
   return status;
 }
 
+ReturnMode current_return_mode(const VipStatus& planned,
+                               const std::map<Vip, ReturnMode>& installed) {
+  const auto found = installed.find(planned.vip);
+  if (found == installed.end()) return {MasqueradeReason::pending};
+  // Without a usable backend, the VIP refuses connections, so it masquerades none.
+  const bool is_refusing = std::ranges::none_of(
+      planned.backends, [](const VipStatus::B& backend) { return backend.weight > 0; });
+  return found->second.reason == MasqueradeReason::pending && is_refusing ? ReturnMode{}
+                                                                          : found->second;
+}
+
 void set_shares(VipStatus& status, const Weights& weights) {
   double total = 0;
   for (const auto& [endpoint, weight] : weights) total += weight;

@@ -1,5 +1,6 @@
 """The guarantees of direct return, with static routes. Nodes 1 and 2 are entry nodes, and nodes 2 to 4 run tasks."""
 
+import concurrent.futures
 import contextlib
 import itertools
 import json
@@ -256,6 +257,25 @@ def test_drained_task_keeps_its_connections_and_gets_no_new_one(site, app):
         assert set(clients.wait_for_new_connections()) == {other}
         assert clients.stop_connecting() == []
         assert clients.tasks()[drained] > 0 and clients.broken() == []
+
+
+def test_mode_is_reported_as_direct_only_after_the_kernel_relays(site, app):
+    """The load balancer's rules come first, so the first connections after a drain can be masqueraded."""
+    entry = site.nodes[0]
+    app.launch(3)
+    for _ in range(10):
+        site.set_drained(app.tasks[0])
+        wait_until(lambda: app.address not in entry.sh("nft list set ip muster_return direct_b"), "the VIP refuses connections")
+        assert app.mode(entry) == "direct"
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            undrain = pool.submit(site.set_drained, app.tasks[0], False)
+            vip = wait_until(lambda: (one := site.vip(entry, app.name))["backend"][0]["state"] == "in" and one, interval=0)
+            assert vip["direct_return"].get("reason") in (None, "pending")
+            if "reason" not in vip["direct_return"]:
+                assert new_sources(site.client, app.address, 1) == {CLIENT}
+            undrain.result()
+        app.wait_for_kernels()
+        app.wait_for_mode("direct")
 
 
 def test_vip_without_a_usable_task_refuses_immediately(site, app):

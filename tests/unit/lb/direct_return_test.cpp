@@ -202,6 +202,32 @@ TEST_CASE_FIXTURE(Planning, "direct return: the entry node refuses if no task is
   CHECK(result.services == std::set{vip});
 }
 
+TEST_CASE_FIXTURE(Planning, "direct return: the mode is pending until the kernel relays") {
+  const auto reported = [this] {
+    return current_return_mode(planned_status(table, vip), planner.modes()).reason;
+  };
+  const Task healthy = task_on(2, 1);
+  Task unhealthy = healthy;
+  unhealthy.health = Health::unhealthy;
+  ClusterDelta delta;
+
+  SUBCASE("a new VIP") {
+    delta.tasks = {added(healthy)};
+  }
+  SUBCASE("the first usable task") {
+    apply(added(unhealthy));
+    CHECK_FALSE(reported());
+    delta.tasks = {changed(unhealthy, healthy)};
+  }
+  (void)table.apply(delta);
+  CHECK(reported() == MasqueradeReason::pending);
+  CHECK(plan().direct.empty());  // the kernel has no slots yet
+  CHECK(reported() == MasqueradeReason::pending);
+
+  CHECK(apply(added(task_on(2, 2))).direct == std::set{vip});
+  CHECK_FALSE(reported());
+}
+
 TEST_CASE_FIXTURE(Planning, "direct return: a node that cannot relay causes masquerading") {
   apply(added(task_on(2, 1)));
   nodes.members[node_address(3)] = false;
