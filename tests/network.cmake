@@ -34,6 +34,8 @@ muster_pytest("network: the documented FRR router, local settings and link-local
   SELECT "not bird_router" LABELS long TIMEOUT 600)
 muster_pytest("direct return: the tunnel, its filter, repairs and changes of mode" e2e/routing/relay_test.py LABELS e2e extended TIMEOUT 900)
 muster_pytest("direct return: the commands show the mode and name each fault" e2e/routing/relay_diagnosis_test.py LABELS e2e extended TIMEOUT 900)
+muster_pytest("network: outside clients lose only their connections to a dead node" e2e/routing/task_node_failure_test.py
+  LABELS extended TIMEOUT 600)
 muster_pytest("network: outside clients reach announced VIPs" e2e/routing/lb_outside_test.py TIMEOUT 500)
 muster_pytest("network: moved connections of outside clients are reset" e2e/routing/masquerading_test.py LABELS extended TIMEOUT 500)
 muster_pytest("network: keepalived moves the next hop of the VIPs only when needed" e2e/routing/floating_address_test.py
