@@ -6,7 +6,11 @@
 #include <sstream>
 #include <utility>
 
+#include <boost/asio/co_spawn.hpp>
+
 #include "api/queries.hpp"
+#include "base/io/exceptions.hpp"
+#include "base/io/worker.hpp"
 #include "base/policy_labels.hpp"
 #include "base/text.hpp"
 #include "daemon/gossip/capabilities.hpp"
@@ -16,6 +20,7 @@
 #include "daemon/queries/failed_checks.hpp"
 #include "daemon/queries/port_paths.hpp"
 #include "daemon/queries/query_module.hpp"
+#include "daemon/queries/task_index.hpp"
 #include "daemon/state/cluster_state.hpp"
 
 namespace muster::daemon {
@@ -45,9 +50,10 @@ bool is_denied_by_default(const Task& task, const config::Config& config) {
   });
 }
 
-bool has_udp_backend(const cluster::Table& view) {
-  for (const auto& [key, task] : view.tasks()) {
-    for (const TaskPort& port : task->ports) {
+bool has_udp_backend(const StoredTasks& tasks) {
+  for (const auto& stored : tasks) {
+    const Task task = stored->task();
+    for (const TaskPort& port : task.ports) {
       if (std::ranges::count(port.vips, Protocol::udp, &VipLabel::protocol) > 0) return true;
     }
   }
@@ -103,15 +109,31 @@ ProbeTargets probe_targets(const QueryModule::Dependencies& modules, const std::
   return targets;
 }
 
-std::vector<PortTarget> port_targets(const QueryModule::Dependencies& modules,
-                                     const std::string& vip) {
-  const gossip::MemberList members = modules.gossip.advertised_members();
-  const auto self = std::ranges::find(*members, modules.gossip.self(), &Member::id);
-  if (self == members->end()) return {};
-  PortSample sample{*self, nodes_to_probe(modules.gossip), vip};
-  for (const auto& [id, agent] : modules.state.view().agents()) sample.add(*agent);
-  for (const auto& [key, task] : modules.state.view().tasks()) sample.add(*task);
-  return sample.targets();
+/// The selection decodes every task, so it runs on a worker thread.
+asio::awaitable<std::vector<PortTarget>> select_ports(const QueryModule::Dependencies* modules,
+                                                      std::string vip) {
+  const gossip::MemberList members = modules->gossip.advertised_members();
+  const auto self = std::ranges::find(*members, modules->gossip.self(), &Member::id);
+  if (self == members->end()) co_return std::vector<PortTarget>{};
+  PortSample sample{*self, nodes_to_probe(modules->gossip), std::move(vip)};
+  for (const auto& [id, agent] : modules->state.view().agents()) sample.add(*agent);
+  auto select = [sample = std::move(sample), tasks = modules->state.view().list()]() mutable {
+    for (const auto& stored : tasks) sample.add(stored->task());
+    return sample.targets();
+  };
+  auto selecting = on_worker<std::vector<PortTarget>>(modules->runtime.workers, std::move(select));
+  co_return co_await std::move(selecting);
+}
+
+void probe_selected_ports(const QueryModule::Dependencies& modules, const std::string& vip,
+                          const ProbeDone& done) {
+  asio::co_spawn(
+      modules.runtime.control(), select_ports(&modules, vip),
+      [&modules, done](const std::exception_ptr& failure, const std::vector<PortTarget>& targets) {
+        log_isolated("the selection of ports to probe", failure);
+        probe_ports(modules.runtime.control(), targets, modules.runtime.config.policy.mode != "off",
+                    done);
+      });
 }
 
 /// Pings the other nodes over UDP, and calls `done` with `failures` plus those of the pings.
@@ -255,7 +277,9 @@ asio::awaitable<void> test_ports(GossipModule* gossip, std::set<NodeId> nodes, b
   test->good = test->failed.empty();
 }
 
-asio::awaitable<Reply> query_connectivity(GossipModule* gossip, std::string vip, bool has_udp) {
+asio::awaitable<Reply> query_connectivity(const QueryModule::Dependencies* modules,
+                                          std::string vip) {
+  GossipModule* const gossip = &modules->gossip;
   ClusterQueries::Query query{.topic = kProbeTopic,
                               .argument = vip,
                               .max_response_bytes = kMaxFailureBytes,
@@ -267,6 +291,9 @@ asio::awaitable<Reply> query_connectivity(GossipModule* gossip, std::string vip,
   for (const NodeResponse& node : *responses) {
     if (node.self || node.result == QueryResult::ok) responsive.insert(node.node);
   }
+  auto search = [tasks = modules->state.view().list()] { return has_udp_backend(tasks); };
+  auto searching = on_worker<bool>(modules->runtime.workers, std::move(search));
+  const bool has_udp = co_await std::move(searching);
   auto testing = test_ports(gossip, std::move(responsive), has_udp, &body);
   co_await std::move(testing);
   co_return [body] { return json_response(body); };
@@ -293,9 +320,8 @@ void add_connectivity_route(Router& router, const QueryModule::Dependencies& mod
                            const std::string& vip, const ClusterQueries::Respond& respond) {
       const auto probe = [&modules, &vip](const ProbeDone& done) {
         modules.probe_tunnel([&modules, vip, done](const std::string& tunnel) {
-          probe_ports(modules.runtime.control(), port_targets(modules, vip),
-                      modules.runtime.config.policy.mode != "off",
-                      [tunnel, done](const std::string& ports) { done(tunnel + ports); });
+          probe_selected_ports(modules, vip,
+                               [tunnel, done](const std::string& ports) { done(tunnel + ports); });
         });
       };
       cache->run(probe, respond);
@@ -304,9 +330,7 @@ void add_connectivity_route(Router& router, const QueryModule::Dependencies& mod
   router.get("/v1/connectivity", {}, [&modules](const Request& request) {
     const bool unprotected = request.text("unprotected") == "true";
     const std::string vip = choose_vip(modules.state.view(), unprotected, modules.runtime.config);
-    const bool has_udp = has_udp_backend(modules.state.view());
-    return metrics::work_after(
-        [&modules, vip, has_udp] { return query_connectivity(&modules.gossip, vip, has_udp); });
+    return metrics::work_after([&modules, vip] { return query_connectivity(&modules, vip); });
   });
 }
 

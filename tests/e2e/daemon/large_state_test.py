@@ -1,4 +1,4 @@
-"""A daemon with over 10,000 tasks writes its zone cache only at shutdown."""
+"""The saved state and the threads of a daemon with over 10,000 tasks."""
 
 import pathlib
 
@@ -15,8 +15,8 @@ control.socket = ""
 """
 
 
-def start(daemon):
-    daemon.start(f'{CONFIG}state.directory = "{daemon.state_directory}"\n')
+def start(daemon, config=""):
+    daemon.start(f'{CONFIG}{config}state.directory = "{daemon.state_directory}"\n')
 
 
 def test_zone_cache_is_written_only_at_shutdown(namespaces, directory):
@@ -26,6 +26,23 @@ def test_zone_cache_is_written_only_at_shutdown(namespaces, directory):
         daemon.wait_until(lambda: state.exists() and daemon.metric("muster_cluster_unsaved_since_timestamp_seconds") == 0, "the state is saved")
         assert not cache.exists()
     assert cache.stat().st_size > state.stat().st_size
+
+
+def test_connectivity_reads_the_tasks_on_a_worker_thread(namespaces, directory):
+    """The control thread must stay free for changes. The test compares CPU times, so the machine's speed does not matter."""
+    with StreamingMaster(("127.0.0.1", 5050), TASKS, VIPS), Daemon(directory) as daemon:
+        start(daemon, "gossip.insecure = true\n")
+        daemon.wait_until(lambda: daemon.metric("muster_cluster_unsaved_since_timestamp_seconds") == 0 and daemon.get("/v1/status")["ready"])
+        threads = pathlib.Path(f"/proc/{daemon.process.pid}/task")
+
+        def cpu_nanoseconds(name):
+            return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads.iterdir()
+                       if (thread / "comm").read_text().strip() == name)
+
+        before = {name: cpu_nanoseconds(name) for name in ("muster", "parser")}
+        assert daemon.get("/v1/connectivity")["nodes"] == 1
+        control, workers = (cpu_nanoseconds(name) - began for name, began in before.items())
+        assert control < workers
 
 
 def test_threads_have_names(namespaces, directory):
