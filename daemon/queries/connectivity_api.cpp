@@ -50,16 +50,6 @@ bool is_denied_by_default(const Task& task, const config::Config& config) {
   });
 }
 
-bool has_udp_backend(const StoredTasks& tasks) {
-  for (const auto& stored : tasks) {
-    const Task task = stored->task();
-    for (const TaskPort& port : task.ports) {
-      if (std::ranges::count(port.vips, Protocol::udp, &VipLabel::protocol) > 0) return true;
-    }
-  }
-  return false;
-}
-
 /// Returns a named TCP VIP that has a usable backend, or an empty string. With `unprotected`,
 /// skips the tasks that network policy may close to nodes.
 std::string choose_vip(const cluster::Table& view, bool unprotected, const config::Config& config) {
@@ -277,9 +267,7 @@ asio::awaitable<void> test_ports(GossipModule* gossip, std::set<NodeId> nodes, b
   test->good = test->failed.empty();
 }
 
-asio::awaitable<Reply> query_connectivity(const QueryModule::Dependencies* modules,
-                                          std::string vip) {
-  GossipModule* const gossip = &modules->gossip;
+asio::awaitable<Reply> query_connectivity(GossipModule* gossip, std::string vip, bool has_udp) {
   ClusterQueries::Query query{.topic = kProbeTopic,
                               .argument = vip,
                               .max_response_bytes = kMaxFailureBytes,
@@ -291,9 +279,6 @@ asio::awaitable<Reply> query_connectivity(const QueryModule::Dependencies* modul
   for (const NodeResponse& node : *responses) {
     if (node.self || node.result == QueryResult::ok) responsive.insert(node.node);
   }
-  auto search = [tasks = modules->state.view().list()] { return has_udp_backend(tasks); };
-  auto searching = on_worker<bool>(modules->runtime.workers, std::move(search));
-  const bool has_udp = co_await std::move(searching);
   auto testing = test_ports(gossip, std::move(responsive), has_udp, &body);
   co_await std::move(testing);
   co_return [body] { return json_response(body); };
@@ -330,7 +315,9 @@ void add_connectivity_route(Router& router, const QueryModule::Dependencies& mod
   router.get("/v1/connectivity", {}, [&modules](const Request& request) {
     const bool unprotected = request.text("unprotected") == "true";
     const std::string vip = choose_vip(modules.state.view(), unprotected, modules.runtime.config);
-    return metrics::work_after([&modules, vip] { return query_connectivity(&modules, vip); });
+    const bool has_udp = modules.state.task_index().has_udp_backend();
+    return metrics::work_after(
+        [&modules, vip, has_udp] { return query_connectivity(&modules.gossip, vip, has_udp); });
   });
 }
 

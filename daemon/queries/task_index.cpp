@@ -44,6 +44,12 @@ std::vector<std::uint64_t> name_hashes(const Task& task) {
   return hashes;
 }
 
+bool has_udp_vip(const Task& task) {
+  return std::ranges::any_of(task.ports, [](const TaskPort& port) {
+    return std::ranges::count(port.vips, Protocol::udp, &VipLabel::protocol) > 0;
+  });
+}
+
 }  // namespace
 
 void TaskIndex::apply(const ClusterDelta& delta) {
@@ -54,6 +60,7 @@ void TaskIndex::apply(const ClusterDelta& delta) {
 }
 
 void TaskIndex::add(const Task& task) {
+  if (has_udp_vip(task)) ++udp_backends_;
   for (const std::uint64_t hash : name_hashes(task)) {
     IdRange& range = ranges_[{hash, task.framework_id}];
     if (range.tasks++ == 0 || task.id < range.first) range.first = task.id;
@@ -62,6 +69,7 @@ void TaskIndex::add(const Task& task) {
 }
 
 void TaskIndex::remove(const Task& task) {
+  if (has_udp_vip(task)) --udp_backends_;
   for (const std::uint64_t hash : name_hashes(task)) {
     const auto range = ranges_.find({hash, task.framework_id});
     if (range != ranges_.end() && --range->second.tasks == 0) ranges_.erase(range);

@@ -35,6 +35,8 @@ class TaskIndex {
   /// Returns exactly the tasks on the agents with this ID or address. It visits every task, but
   /// decodes none.
   StoredTasks on_agent(const std::string& id_or_address) const;
+  /// Returns true if any task has a UDP VIP.
+  bool has_udp_backend() const noexcept { return udp_backends_ > 0; }
 
  private:
   /// Includes both ends. It never shrinks, and is removed with its last task.
@@ -50,6 +52,7 @@ class TaskIndex {
 
   const cluster::Table& view_;
   std::map<std::pair<std::uint64_t, FrameworkId>, IdRange> ranges_;  // by the hash of a name
+  std::size_t udp_backends_ = 0;
 };
 
 }  // namespace muster::daemon

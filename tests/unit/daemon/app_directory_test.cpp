@@ -115,6 +115,23 @@ TEST_CASE("the search for an app finds exactly the tasks that its name matches")
   CHECK(matches > 100);
 }
 
+TEST_CASE("the task index has a UDP backend until the last one changes or ends") {
+  IndexedView cluster;
+  const auto task_with = [](const char* id, Protocol protocol) {
+    Task task = testing::make_task(id, "a1", "f1");
+    task.ports.front().vips = {{VipName{"web.marathon"}, testing::port(80), protocol}};
+    return task;
+  };
+  cluster.put(task_with("first", Protocol::tcp));
+  CHECK_FALSE(cluster.index.has_udp_backend());
+  cluster.put(task_with("first", Protocol::udp));
+  cluster.put(task_with("second", Protocol::udp));
+  cluster.remove(task_with("second", Protocol::udp));
+  CHECK(cluster.index.has_udp_backend());
+  cluster.put(task_with("first", Protocol::tcp));
+  CHECK_FALSE(cluster.index.has_udp_backend());
+}
+
 TEST_CASE("a task filter selects the same tasks from its candidates as from the whole view") {
   const std::array<std::string, 10> vips{"",
                                          "web",
