@@ -68,13 +68,11 @@ class Exemption:
     reason: str
 
 
-SELECTS_PORTS = "a worker thread selects the ports to probe from all backends"
 EXEMPT = {
     "muster top --count 1 --rows 10 --interval 1": Exemption("growth.commands.top", "`muster top`", "it ranks all VIPs"),
     "muster debug --config CONFIG --output -": Exemption("growth.commands.debug", "`muster debug`", "it lists the whole state, and then truncates it"),
     "muster compare http://127.0.0.1:61421": Exemption("growth.commands.compare", "`muster compare`", "it compares all VIPs and names"),
-    "/v1/connectivity": Exemption("growth.routes.connectivity", "`/v1/connectivity`", SELECTS_PORTS),
-    "muster connectivity": Exemption("growth.commands.connectivity", "`muster connectivity`", SELECTS_PORTS),
+    "muster connectivity": Exemption("growth.commands.connectivity", "`muster connectivity`", "it selects the ports to probe from all backends"),
     "an agent leaves": Exemption("growth.changes.agent-leaves", "an agent leaves", "it is rare, and must find tasks whose last update was missed"),
 }
 
