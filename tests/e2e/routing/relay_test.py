@@ -264,6 +264,8 @@ def test_mode_is_reported_as_direct_only_after_the_kernel_relays(site, app):
     entry = site.nodes[0]
     app.launch(3)
     for _ in range(10):
+        app.wait_for_kernels()
+        app.wait_for_mode("direct")
         site.set_drained(app.tasks[0])
         wait_until(lambda: app.address not in entry.sh("nft list set ip muster_return direct_b"), "the VIP refuses connections")
         assert app.mode(entry) == "direct"
@@ -274,8 +276,7 @@ def test_mode_is_reported_as_direct_only_after_the_kernel_relays(site, app):
             if "reason" not in vip["direct_return"]:
                 assert new_sources(site.client, app.address, 1) == {CLIENT}
             undrain.result()
-        app.wait_for_kernels()
-        app.wait_for_mode("direct")
+    app.wait_for_mode("direct")
 
 
 def test_vip_without_a_usable_task_refuses_immediately(site, app):
