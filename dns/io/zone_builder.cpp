@@ -254,7 +254,7 @@ void ZoneBuilder::step_done(std::size_t left) {
     // What came meanwhile is not waited for: that may go on for long.
     if (when_whole_) when_whole(std::exchange(when_whole_, nullptr));
     build_next();
-    if (unshown_ && !building_) show_when_rested();
+    if (!building_ && unshown_) show_when_rested();  // a running step may write unshown_
   }
   count_queued();
 }
