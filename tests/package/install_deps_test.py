@@ -13,7 +13,7 @@ DEBIAN_12 = 'ID=debian\nVERSION_ID="12"\n'
 DEBIAN_13 = 'ID=debian\nVERSION_ID="13"\n'
 UBUNTU = 'ID=ubuntu\nVERSION_ID="24.04"\n'
 UNKNOWN = 'ID=linuxmint\nVERSION_ID="22"\nPRETTY_NAME="Linux Mint 22"\n'
-OPTIONAL = {"ccache", "mold", "clang-19", "libbpf-dev"}
+OPTIONAL = {"ccache", "mold", "clang-22", "libbpf-dev"}
 SECTIONS = ("build", "run", "demo")
 TOOLS = ("awk", "bash", "cat", "cut", "dirname", "env", "fold", "grep", "ls", "mktemp", "rm", "sed", "sleep", "sort", "tail", "touch", "tr")
 

@@ -31,7 +31,7 @@ class Build(unittest.TestCase):
 
     CMAKE_LISTS = """
 cmake_minimum_required(VERSION 3.25)
-find_program(CMAKE_CXX_COMPILER NAMES clang++-19 c++)
+find_program(CMAKE_CXX_COMPILER NAMES clang++-22 c++)
 project(sample CXX)
 include(cmake/MusterModule.cmake)
 include(cmake/FastBuild.cmake)
@@ -92,7 +92,7 @@ _muster_use_precompiled_header(muster_sample sample)
         self.assert_builds(project)
         self.assertIn(b"version-2", (project / "build/quick/libmuster_sample.a").read_bytes())
 
-    @unittest.skipUnless(shutil.which("ccache") and shutil.which("clang++-19"), "needs ccache and Clang 19")
+    @unittest.skipUnless(shutil.which("ccache") and shutil.which("clang++-22"), "needs ccache and Clang 22")
     def test_clones_share_cached_objects(self):
         first, second = self.create_project("first"), self.create_project("second")
         self.assert_builds(first)
