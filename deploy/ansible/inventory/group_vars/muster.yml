@@ -2,7 +2,7 @@
 # Or set muster_package_file instead of these three variables.
 muster_repository_url: https://packages.example.com/muster
 muster_repository_key: "{{ playbook_dir }}/files/muster.asc"
-muster_version: 0.9.0+static
+muster_version: 0.10.0+static
 
 muster_gossip_key: "{{ vault_gossip_key }}"
 

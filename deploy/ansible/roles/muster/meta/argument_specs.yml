@@ -14,7 +14,7 @@ argument_specs:
         description: Path of the repository's ASCII-armored public key on the control node.
       muster_version:
         type: str
-        description: Version to install from the repository, such as C(0.9.0+static) for APT or C(0.9.0) for RPM.
+        description: Version to install from the repository, such as C(0.10.0+static) for APT or C(0.10.0) for RPM.
       muster_config:
         type: dict
         description: Contents of muster.toml. Keys with the value null are omitted.
