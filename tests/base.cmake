@@ -9,6 +9,8 @@ if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
   # When it optimizes, GCC 12 reports an impossible overflow in std::string's move constructor for long constant strings.
   target_compile_options(base_test PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread>)
 endif()
+muster_test(stored_hashes_test LABEL unit SOURCES unit/base/stored_hashes_test.cpp
+  DEPENDS muster::base::netlink muster::cluster::core muster::gossip::core muster::lb::core)
 muster_test(http_client_test LABEL unit PARSERS SOURCES unit/base/http_client_test.cpp DEPENDS muster::base::http muster::metrics::gzip)
 
 muster_script_test("layers: includes follow the architecture" LABELS unit COMMAND ../tools/check_layers.py ${PROJECT_SOURCE_DIR})
