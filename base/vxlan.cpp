@@ -2,6 +2,8 @@
 
 #include <cstddef>
 
+#include "base/hash.hpp"
+
 namespace muster::vxlan {
 
 Mac tunnel_mac(const IpAddress& node) {
@@ -10,8 +12,7 @@ Mac tunnel_mac(const IpAddress& node) {
     const IpAddress::V4 low = node.v4();
     return {kLocal, 'v', low[0], low[1], low[2], low[3]};
   }
-  std::uint64_t hash = 0xCBF29CE484222325ULL;  // FNV-1a
-  for (const std::uint8_t byte : node.octets()) hash = (hash ^ byte) * 0x100000001B3ULL;
+  const std::uint64_t hash = fnv1a64(node.octets());
   Mac mac{kLocal | 0x04};
   for (std::size_t i = 1; i < mac.size(); ++i) {
     mac[i] = static_cast<std::uint8_t>(hash >> (8 * (i + 2)));

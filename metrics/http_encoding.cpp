@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/fields.hpp"
+#include "base/hash.hpp"
 #include "base/text.hpp"
 #include "metrics/gzip.hpp"
 
@@ -23,10 +24,7 @@ bool has_zero_quality(std::string_view parameter) {
 
 /// Hashes the body with FNV-1a. The ETag is weak, because the compressed body shares it.
 std::string etag_of(std::string_view body) {
-  std::uint64_t hash = 0xcbf29ce484222325;
-  for (const char c : body) {
-    hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3;
-  }
+  const std::uint64_t hash = fnv1a64(body);
   std::array<char, 16> digits{};
   const auto end = std::to_chars(digits.data(), digits.data() + digits.size(), hash, 16).ptr;
   return "W/\"" + std::string{digits.data(), end} + '"';

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/hash.hpp"
 #include "cluster/core/record_fields.hpp"
 
 namespace muster::cluster {
@@ -208,12 +209,7 @@ Result<RecordWrite, DecodeError> parse_write(std::string_view shard, std::string
 }
 
 std::uint64_t content_hash(std::span<const std::byte> bytes) noexcept {
-  std::uint64_t hash = 0xCBF29CE484222325ULL;
-  for (const std::byte octet : bytes) {
-    hash ^= std::to_integer<std::uint64_t>(octet);
-    hash *= 0x100000001B3ULL;
-  }
-  return hash;
+  return fnv1a64(bytes);
 }
 
 }  // namespace muster::cluster

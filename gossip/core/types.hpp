@@ -44,9 +44,7 @@ struct NodeUid {
 
 /// FNV-1a with a strong finish.
 constexpr std::uint64_t hash_text(std::string_view text, std::uint64_t seed = 0) noexcept {
-  std::uint64_t h = 0xCBF29CE484222325ULL ^ seed;
-  for (const char c : text) h = (h ^ static_cast<unsigned char>(c)) * 0x100000001B3ULL;
-  return mix(h);
+  return mix(fnv1a64(text, kFnv64Basis ^ seed));
 }
 
 }  // namespace muster::gossip

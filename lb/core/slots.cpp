@@ -1,11 +1,13 @@
 #include "lb/core/slots.hpp"
 
 #include <algorithm>
+#include <array>
 #include <bit>
 #include <numeric>
 #include <tuple>
 
 #include "base/assert.hpp"
+#include "base/hash.hpp"
 
 namespace muster::lb {
 namespace {
@@ -102,11 +104,8 @@ std::vector<std::size_t> interleaved(const std::vector<std::uint32_t>& lacking) 
 
 /// FNV-1a, then the finalizer of MurmurHash3: equal on every machine, and every bit counts.
 std::uint64_t hash_of(const Endpoint& endpoint) {
-  std::uint64_t hash = 0xCBF29CE484222325ULL;
-  const auto take = [&hash](std::uint8_t octet) { hash = (hash ^ octet) * 0x100000001B3ULL; };
-  for (const std::uint8_t octet : endpoint.address.octets()) take(octet);
-  take(static_cast<std::uint8_t>(endpoint.port.number() >> 8));
-  take(static_cast<std::uint8_t>(endpoint.port.number() & 0xFF));
+  const std::array port{endpoint.port.number() >> 8, endpoint.port.number() & 0xFF};
+  std::uint64_t hash = fnv1a64(port, fnv1a64(endpoint.address.octets()));
   hash = (hash ^ (hash >> 33)) * 0xFF51AFD7ED558CCDULL;
   hash = (hash ^ (hash >> 33)) * 0xC4CEB9FE1A85EC53ULL;
   return hash ^ (hash >> 33);

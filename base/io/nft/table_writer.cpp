@@ -9,6 +9,7 @@
 #include <linux/netfilter/nf_nat.h>
 #include <linux/netfilter/nfnetlink.h>
 
+#include "base/hash.hpp"
 #include "base/io/nft/notes.hpp"
 
 namespace muster::nft {
@@ -62,8 +63,7 @@ void TableWriter::table(std::string_view comment) {
 }
 
 void TableWriter::end_rule(std::size_t start) {
-  std::uint32_t digest = 0x811C9DC5;  // FNV-1a
-  for (const std::uint8_t byte : out_.bytes().subspan(start)) digest = (digest ^ byte) * 0x01000193;
+  const std::uint32_t digest = fnv1a32(out_.bytes().subspan(start));
   out_.attribute(NFTA_RULE_USERDATA, Notes{}.number(kPrivateNote, digest).bytes());
   out_.end();
 }

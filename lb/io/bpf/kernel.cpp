@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/hash.hpp"
 #include "lb/bpf/layout.h"
 #include "lb/io/bpf/object.hpp"
 #include "lb/io/bpf/pins.hpp"
@@ -51,9 +52,7 @@ __attribute__((format(printf, 2, 0))) int keep_words(libbpf_print_level level, c
 
 /// FNV-1a: two builds of the programs differ in it, and two namespaces.
 std::uint64_t fingerprint(std::uint64_t cookie) {
-  std::uint64_t hash = 0xcbf29ce484222325U ^ cookie;
-  for (const std::uint8_t octet : object_bytes()) hash = (hash ^ octet) * 0x100000001b3U;
-  return hash;
+  return fnv1a64(object_bytes(), kFnv64Basis ^ cookie);
 }
 
 struct Place {

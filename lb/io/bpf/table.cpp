@@ -6,7 +6,9 @@
 #include <cerrno>
 #include <cstring>
 #include <netinet/in.h>
+#include <span>
 
+#include "base/hash.hpp"
 #include "base/io/netlink.hpp"
 
 namespace muster::lb::bpf {
@@ -27,10 +29,7 @@ muster_bpf_endpoint packed(const Endpoint& endpoint, Protocol protocol) noexcept
 
 /// The same in a Vip and in its slots, and hardly ever in another's.
 std::uint32_t mark_of(const muster_bpf_endpoint& vip) noexcept {
-  const auto* octets = reinterpret_cast<const std::uint8_t*>(&vip);
-  std::uint32_t hash = 0x811c9dc5U;  // FNV-1a
-  for (std::size_t i = 0; i < sizeof vip; ++i) hash = (hash ^ octets[i]) * 0x01000193U;
-  return hash;
+  return fnv1a32(std::as_bytes(std::span{&vip, 1}));
 }
 
 /// All elements of a hash map. Errors: the kernel's.

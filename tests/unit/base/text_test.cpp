@@ -67,6 +67,11 @@ TEST_CASE("mix matches the first output of SplitMix64") {
   CHECK(mix(1, 0) == 0xE220A8397B1DCDAFULL);
 }
 
+TEST_CASE("FNV-1a matches the reference values") {
+  CHECK(fnv1a32(std::string_view{"foobar"}) == 0xBF9CF968);
+  CHECK(fnv1a64(std::string_view{"foobar"}) == 0x85944171F73967E8);
+}
+
 TEST_CASE("a VIP label prints as host and port") {
   VipLabel label{.host = VipName{"web.marathon"}, .port = *Port::from(80)};
   CHECK(to_string(label) == "web.marathon:80");
