@@ -39,6 +39,7 @@ muster_library(base::io
 
 find_package(prometheus-cpp CONFIG REQUIRED COMPONENTS core)
 find_package(OpenSSL REQUIRED)
+find_package(ZLIB REQUIRED)
 muster_library(base::authorities
   HEADERS io/http/authorities.hpp
   SOURCES io/http/authorities.cpp
@@ -49,7 +50,7 @@ muster_library(base::http
     io/http/failure.hpp io/http/gzip_decoder.hpp io/http/session.hpp io/http/tls_fallback.hpp io/http/url.hpp io/http/validity.hpp
   SOURCES io/http/ask.cpp io/http/ask_metrics.cpp io/http/certificates.cpp io/http/connect.cpp io/http/redirect.cpp io/http/secret.cpp
     io/http/failure.cpp io/http/gzip_decoder.cpp io/http/session.cpp io/http/tls_fallback.cpp io/http/url.cpp
-  DEPENDS muster::base::io muster::base::authorities prometheus-cpp::core Boost::url OpenSSL::SSL)
+  DEPENDS muster::base::io muster::base::authorities prometheus-cpp::core Boost::url OpenSSL::SSL ZLIB::ZLIB)
 
 # The memory allocator of the daemon and the benchmarks. Sanitizers provide their own.
 add_library(muster_allocator INTERFACE)

@@ -1,6 +1,7 @@
 #include "base/endpoint.hpp"
 
 #include <algorithm>
+#include <arpa/inet.h>
 #include <charconv>
 
 #include "base/assert.hpp"
@@ -10,75 +11,6 @@ namespace muster {
 namespace {
 
 constexpr std::size_t kGroups = 8;  // RFC 4291 §2.2: eight groups of 16 bits
-
-std::optional<IpAddress::V4> parse_v4(std::string_view text) noexcept {
-  IpAddress::V4 octets{};
-  const char* cursor = text.data();
-  const char* const end = text.data() + text.size();
-  for (std::size_t i = 0; i < octets.size(); ++i) {
-    if (i > 0) {
-      if (cursor == end || *cursor != '.') return std::nullopt;
-      ++cursor;
-    }
-    const char* const start = cursor;
-    const auto [next, error] = std::from_chars(start, end, octets[i]);
-    if (error != std::errc{}) return std::nullopt;
-    // "010" is octal to some resolvers and decimal to others; refuse to pick a side.
-    if (next - start > 1 && *start == '0') return std::nullopt;
-    cursor = next;
-  }
-  if (cursor != end) return std::nullopt;
-  return octets;
-}
-
-// One run of groups, on one side of "::". Returns how many groups it wrote, nothing on bad text.
-std::optional<std::size_t> parse_groups(std::string_view text, bool v4_tail_allowed,
-                                        std::array<std::uint16_t, kGroups>& groups) noexcept {
-  std::size_t count = 0;
-  if (text.empty()) return count;
-  for (;;) {
-    const std::size_t colon = text.find(':');
-    const std::string_view part = text.substr(0, colon);
-    const bool last = colon == std::string_view::npos;
-    if (last && v4_tail_allowed && part.find('.') != std::string_view::npos) {
-      const auto tail = parse_v4(part);
-      if (!tail || count + 2 > kGroups) return std::nullopt;
-      groups[count++] = static_cast<std::uint16_t>((*tail)[0] << 8 | (*tail)[1]);
-      groups[count++] = static_cast<std::uint16_t>((*tail)[2] << 8 | (*tail)[3]);
-      return count;
-    }
-    if (part.empty() || part.size() > 4 || count == kGroups) return std::nullopt;
-    const auto value = parse_number<std::uint16_t>(part, 16);
-    if (!value) return std::nullopt;
-    groups[count++] = *value;
-    if (last) return count;
-    text.remove_prefix(colon + 1);
-  }
-}
-
-std::optional<IpAddress::V6> parse_v6(std::string_view text) noexcept {
-  std::array<std::uint16_t, kGroups> head{};
-  std::array<std::uint16_t, kGroups> tail{};
-  std::optional<std::size_t> head_count;
-  std::optional<std::size_t> tail_count = 0;
-  const std::size_t gap = text.find("::");
-  if (gap == std::string_view::npos) {
-    head_count = parse_groups(text, true, head);
-    if (head_count != kGroups) return std::nullopt;
-  } else {
-    head_count = parse_groups(text.substr(0, gap), false, head);
-    tail_count = parse_groups(text.substr(gap + 2), true, tail);
-    if (!head_count || !tail_count || *head_count + *tail_count >= kGroups) return std::nullopt;
-  }
-  std::copy_n(tail.begin(), *tail_count,
-              head.begin() + static_cast<std::ptrdiff_t>(kGroups - *tail_count));
-  IpAddress::V6 octets{};
-  for (std::size_t i = 0; i < kGroups; ++i) {
-    octets[2 * i] = static_cast<std::uint8_t>(head[i] >> 8);
-    octets[2 * i + 1] = static_cast<std::uint8_t>(head[i] & 0xFF);
-  }
-  return octets;
-}
 
 // RFC 5952 §4: lower case, no leading zeros, "::" for the first longest run of two or more zeros.
 std::string v6_text(const IpAddress::V6& octets) {
@@ -125,11 +57,13 @@ std::optional<Port> Port::parse(std::string_view text) noexcept {
 }
 
 std::optional<IpAddress> IpAddress::parse(std::string_view text) noexcept {
-  if (text.find(':') != std::string_view::npos) {
-    if (const auto octets = parse_v6(text)) return IpAddress{*octets};
-    return std::nullopt;
-  }
-  if (const auto octets = parse_v4(text)) return IpAddress{*octets};
+  std::array<char, INET6_ADDRSTRLEN> terminated{};
+  if (text.size() >= terminated.size() || text.contains('\0')) return std::nullopt;
+  text.copy(terminated.data(), text.size());
+  if (V4 bytes{}; ::inet_pton(AF_INET, terminated.data(), bytes.data()) == 1)
+    return IpAddress{bytes};
+  if (V6 bytes{}; ::inet_pton(AF_INET6, terminated.data(), bytes.data()) == 1)
+    return IpAddress{bytes};
   return std::nullopt;
 }
 

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/hex.hpp"
+
 namespace muster {
 namespace {
 
@@ -50,16 +52,13 @@ void Problems::append(const Problems& others) {
 }
 
 std::string in_quotes(std::string_view text) {
-  constexpr std::string_view kHex = "0123456789abcdef";
   std::string out{'"'};
   for (const char c : text.substr(0, kMaxQuoted)) {
     const auto octet = static_cast<unsigned char>(c);
     if (octet >= 0x20 && octet < 0x7F && c != '"' && c != '\\') {
       out += c;
     } else {
-      out += "\\x";
-      out += kHex[octet >> 4];
-      out += kHex[octet & 0xF];
+      out += "\\x" + to_hex(octet);
     }
   }
   out += text.size() > kMaxQuoted ? "\"…" : "\"";

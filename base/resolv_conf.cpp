@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "base/endpoint.hpp"
+#include "base/file_text.hpp"
 #include "base/text.hpp"
 
 namespace muster {
@@ -44,8 +45,7 @@ std::vector<std::string_view> strict_words(std::string_view line) {
 }
 
 std::vector<std::string_view> tolerant_words(std::string_view line) {
-  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-  if (line.starts_with(kByteOrderMark)) line.remove_prefix(kByteOrderMark.size());
+  line = without_byte_order_mark(line);
   return split(line.substr(0, line.find_first_of("#;")));
 }
 

@@ -7,7 +7,7 @@ muster_library(cli
   DIRECTORIES . migrate setup show trace
   EXCLUDE ${entry_point}
   DEPENDS muster::api muster::config muster::host muster::base::io muster::dns::io muster::edge::certs muster::edge::core
-    muster::gossip::io muster::mesos::core muster::network::overlay Boost::json)
+    muster::gossip::io muster::mesos::core muster::network::overlay Boost::json Boost::url)
 
 add_executable(muster ${entry_point})
 target_link_libraries(muster PRIVATE muster_options muster::daemon muster::cli muster::allocator CLI11::CLI11)

@@ -4,6 +4,7 @@
 #include <set>
 #include <sstream>
 
+#include "base/file_text.hpp"
 #include "config/section.hpp"
 #include "host/sandbox.hpp"
 #include "mesos/core/zk_url.hpp"
@@ -97,6 +98,7 @@ ConfigDocument parse_document(const Config::Source& source) {
   ConfigDocument document;
   document.file = source.name;
   for (const auto& [name, text] : source.files) {
+    if (const auto utf8 = text_of_file(text); !utf8) throw ConfigError{name + ": " + utf8.error()};
     try {
       toml::table table = parse_toml(text, name);
       merge_tables(table, document.table);

@@ -58,8 +58,7 @@ std::string load_secret(const std::filesystem::path& file, std::string_view key)
   require_private(file, key);
   auto secret = http::read_secret(file);
   if (secret) return *std::move(secret);
-  throw ConfigError{file.string() + ": " + std::string{key} +
-                    ": expected the secret on the first line"};
+  throw ConfigError{file.string() + ": " + std::string{key} + ": " + secret.error()};
 }
 
 http::Access with_secrets(http::Access access, const std::string& key_prefix) {

@@ -15,7 +15,7 @@ muster_library(dev::core
     cluster/network_plan.cpp cluster/overlay_networks.cpp apps/port_pool.cpp apps/task_environment.cpp apps/task_plan.cpp terminal.cpp
     apps/app_pods.cpp apps/task_group.cpp
     apps/app_recovery.cpp apps/app_validation.cpp apps/label_order.cpp marathon/marathon_pod_json.cpp
-  DEPENDS muster::base muster::dns::core Boost::json Boost::url OpenSSL::Crypto)
+  DEPENDS muster::base muster::dns::core Boost::json Boost::url fmt::fmt OpenSSL::Crypto)
 
 muster_library(dev::io
   HEADERS apps/app_files.hpp apps/label_check.hpp cluster/cluster.hpp cluster/cluster_impl.hpp cluster/cni.hpp commands.hpp control.hpp cluster/daemons.hpp fail.hpp cluster/health.hpp

@@ -2,6 +2,7 @@
 
 #include <cstdio>
 #include <ctime>
+#include <fmt/chrono.h>
 
 #include <boost/beast/http/status.hpp>
 
@@ -16,11 +17,7 @@ namespace {
 constexpr std::size_t kGzipMinBytes = 1024;  // libprocess' GZIP_MINIMUM_BODY_LENGTH
 
 std::string http_date() {
-  const std::time_t now = std::time(nullptr);
-  std::tm parts{};
-  gmtime_r(&now, &parts);
-  char text[64];
-  return {text, std::strftime(text, sizeof text, "%a, %d %b %Y %H:%M:%S GMT", &parts)};
+  return fmt::format("{:%a, %d %b %Y %T} GMT", fmt::gmtime(std::time(nullptr)));
 }
 
 std::string chunk(std::string_view record) {

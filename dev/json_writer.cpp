@@ -4,7 +4,7 @@
 #include <charconv>
 #include <cmath>
 
-#include "base/json_text.hpp"
+#include <boost/json/serialize.hpp>
 
 namespace muster::dev {
 
@@ -58,7 +58,7 @@ JsonWriter& JsonWriter::end_array() {
 
 JsonWriter& JsonWriter::text(std::string_view value) {
   separate();
-  append_json_string(out_, value);
+  out_ += boost::json::serialize(boost::json::string_view{value});
   return *this;
 }
 
@@ -97,7 +97,7 @@ void JsonWriter::separate() {
 
 void JsonWriter::key(std::string_view name) {
   separate();
-  append_json_string(out_, name);
+  out_ += boost::json::serialize(boost::json::string_view{name});
   out_ += ':';
   comma_ = false;
 }

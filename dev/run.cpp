@@ -90,7 +90,10 @@ void run_named_cluster(const std::string& name, const RunOptions& options) {
   const fs::path cni = fs::path{cluster.muster}.parent_path() / "muster-cni";
   if (std::error_code ignored; fs::exists(cni, ignored)) cluster.cni = cni.string();
   if (!options.extra_config.empty()) {
-    cluster.extra_config = muster::text_of_file(read_file(options.extra_config));
+    const std::string bytes = read_file(options.extra_config);
+    const auto text = text_of_file(bytes);
+    if (!text) throw UsageError{options.extra_config + ": " + text.error()};
+    cluster.extra_config = *text;
   }
   if (::geteuid() != 0 || !has_namespace_capabilities()) {
     enter_new_user_namespace();

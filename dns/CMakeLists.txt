@@ -1,5 +1,6 @@
 find_package(OpenSSL REQUIRED)
 find_package(prometheus-cpp REQUIRED)
+pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 
 muster_library(dns::core
   HEADERS core/access.hpp core/address_rotation.hpp core/answer.hpp core/catalog.hpp core/cluster_name.hpp core/cookie.hpp core/exchange_policy.hpp core/exchange_table.hpp core/forwarder.hpp core/loop_probe.hpp core/ordered_attempt.hpp core/upstream_problem.hpp core/mesos_dns_api.hpp
@@ -12,7 +13,7 @@ muster_library(dns::core
     core/node_editor.cpp core/reply.cpp core/reply_cache.cpp core/resolv_conf.cpp core/responder.cpp core/task_hash.cpp
     core/text.cpp core/transfer.cpp core/upstream.cpp core/upstream_health.cpp core/upstream_pool.cpp core/upstream_query.cpp core/upstream_stream.cpp core/wire_name.cpp
     core/zone_changes.cpp core/zone_draft.cpp core/zone_shard.cpp core/zone_snapshot.cpp
-  DEPENDS muster::base)
+  DEPENDS muster::base Boost::json PkgConfig::SODIUM)
 
 muster_library(dns::io
   HEADERS io/bypass_table.hpp io/client.hpp io/counters.hpp io/notifier.hpp io/relay.hpp io/server.hpp io/sockets.hpp

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/file_text.hpp"
 #include "base/resolv_conf.hpp"
 #include "base/text.hpp"
 #include "dns/core/resolv_conf.hpp"
@@ -12,7 +13,6 @@ namespace {
 
 constexpr std::string_view kBlockStart = "# Written by `muster resolv install` for ";
 constexpr std::string_view kReplacedLine = "# `muster resolv remove` restores the next line to: ";
-constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
 
 /// Splits the text into lines that keep their line breaks.
 std::vector<std::string_view> whole_lines(std::string_view text) {
@@ -23,10 +23,6 @@ std::vector<std::string_view> whole_lines(std::string_view text) {
     text.remove_prefix(size);
   }
   return lines;
-}
-
-std::string_view without_byte_order_mark(std::string_view text) {
-  return text.starts_with(kByteOrderMark) ? text.substr(kByteOrderMark.size()) : text;
 }
 
 std::string_view without_line_break(std::string_view line) {

@@ -1,4 +1,5 @@
 find_package(prometheus-cpp REQUIRED COMPONENTS core)
+find_package(ZLIB REQUIRED)
 
 muster_library(metrics::instruments
   HEADERS instruments.hpp
@@ -8,19 +9,23 @@ muster_library(metrics::instruments
 muster_library(metrics::gzip
   HEADERS gzip.hpp
   SOURCES gzip.cpp
-  DEPENDS muster::base)
+  DEPENDS muster::base ZLIB::ZLIB)
 
 muster_library(metrics
-  HEADERS exposition.hpp http_encoding.hpp http_server.hpp markdown.hpp
-  SOURCES exposition.cpp http_encoding.cpp http_request.cpp http_server.cpp markdown.cpp
-  DEPENDS muster::base muster::base::io muster::metrics::gzip muster::metrics::instruments)
+  HEADERS exposition.hpp http_encoding.hpp http_server.hpp
+  SOURCES exposition.cpp http_encoding.cpp http_request.cpp http_server.cpp
+  DEPENDS muster::base muster::base::io muster::metrics::gzip muster::metrics::instruments Boost::json)
 
 # The status page's files are embedded in the binary, so they need no installation.
 set(page_files)
 foreach(name index.html page.css calls.css runbook.css icon.svg apps.js policy.js calls.js calls_model.js dom.js edge.js failing_apps.js feed.js model.js networks.js nodes.js page.js place.js problems.js rates.js task_list.js tasks.js view.js vips.js)
   list(APPEND page_files ${CMAKE_CURRENT_SOURCE_DIR}/page/${name})
 endforeach()
-list(APPEND page_files ${PROJECT_SOURCE_DIR}/docs/runbook.md ${PROJECT_SOURCE_DIR}/docs/reference/problems.md)
+set(runbook_inputs ${CMAKE_CURRENT_SOURCE_DIR}/page/render_runbook.py ${PROJECT_SOURCE_DIR}/docs/runbook.md
+  ${PROJECT_SOURCE_DIR}/docs/reference/problems.md)
+set(runbook ${CMAKE_CURRENT_BINARY_DIR}/runbook.html)
+add_custom_command(OUTPUT ${runbook} COMMAND ${Python3_EXECUTABLE} ${runbook_inputs} ${runbook} DEPENDS ${runbook_inputs} VERBATIM)
+list(APPEND page_files ${runbook})
 set(page_source ${CMAKE_CURRENT_BINARY_DIR}/page_files.cpp)
 add_custom_command(OUTPUT ${page_source}
   COMMAND ${CMAKE_COMMAND} -DOUT=${page_source} -DHEADER=metrics/page/page.hpp
@@ -31,6 +36,6 @@ add_custom_command(OUTPUT ${page_source}
 # Keep the generated file out of the unity unit, because clang-tidy reads that unit before anything is built.
 set_source_files_properties(${page_source} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 muster_library(metrics::page
-  HEADERS page/page.hpp page/runbook.hpp
-  SOURCES page/page.cpp page/runbook.cpp ${page_source}
+  HEADERS page/page.hpp
+  SOURCES page/page.cpp ${page_source}
   DEPENDS muster::metrics)

@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <utility>
 
+#include <boost/json/serialize.hpp>
+
 #include "base/fields.hpp"
 #include "base/hash.hpp"
 #include "base/text.hpp"
@@ -59,23 +61,12 @@ bool accepts_json(std::string_view accept) {
 
 HttpResponse error_as_json(HttpResponse response) {
   constexpr unsigned kFirstError = 400;
-  constexpr std::string_view kHex = "0123456789abcdef";
   if (response.status < kFirstError || !response.content_type.starts_with("text/plain")) {
     return response;
   }
-  std::string text = "{\"error\":\"";
   while (!response.body.empty() && response.body.back() == '\n') response.body.pop_back();
-  for (const char c : response.body) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (c == '"' || c == '\\') {
-      text += {'\\', c};
-    } else if (byte < ' ') {
-      text += {'\\', 'u', '0', '0', kHex[byte >> 4U], kHex[byte & 15U]};
-    } else {
-      text += c;
-    }
-  }
-  response.body = text + "\"}\n";
+  response.body =
+      "{\"error\":" + boost::json::serialize(boost::json::string_view{response.body}) + "}\n";
   response.content_type = "application/json";
   return response;
 }

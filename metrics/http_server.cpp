@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <ctime>
+#include <fmt/chrono.h>
 #include <list>
 #include <memory>
 #include <optional>
@@ -192,12 +193,7 @@ HttpResponse run_or_500(const std::function<HttpResponse()>& work) {
 
 /// RFC 9110 §5.6.7
 std::string date_now() {
-  const std::time_t now = std::time(nullptr);
-  std::tm parts{};
-  ::gmtime_r(&now, &parts);
-  std::array<char, 40> text{};
-  return {text.data(),
-          std::strftime(text.data(), text.size(), "%a, %d %b %Y %H:%M:%S GMT", &parts)};
+  return fmt::format("{:%a, %d %b %Y %T} GMT", fmt::gmtime(std::time(nullptr)));
 }
 
 bool is_header_safe(std::string_view text) {

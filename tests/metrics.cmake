@@ -1,8 +1,9 @@
 muster_test(metrics_test LABEL unit THREADS
   SOURCES unit/metrics/http_encoding_test.cpp unit/metrics/http_request_test.cpp unit/metrics/http_server_test.cpp
-    unit/metrics/exposition_test.cpp unit/metrics/instruments_test.cpp unit/metrics/markdown_test.cpp unit/metrics/state_file_test.cpp
+    unit/metrics/exposition_test.cpp unit/metrics/instruments_test.cpp unit/metrics/state_file_test.cpp
   DEPENDS muster::metrics)
 
+muster_pytest("runbook: the rendered page has its anchors, and no dangling link" unit/metrics/render_runbook_test.py LABELS unit)
 muster_script_test("status page: works in a browser" LABELS page TIMEOUT 900 COMMAND page/run ${dev_and_muster})
 muster_script_test("alerts: each rule links to a dashboard panel and a runbook section" LABELS unit TIMEOUT 60
   COMMAND package/dashboard_test.py ${PROJECT_SOURCE_DIR})

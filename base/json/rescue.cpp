@@ -4,6 +4,7 @@
 #include <simdjson.h>
 #include <utility>
 
+#include "base/hex.hpp"
 #include "base/json/scan.hpp"
 #include "base/text.hpp"
 #include "base/utf8.hpp"
@@ -91,7 +92,6 @@ class JsonRepairer {
   }
 
   void append_string(std::string_view raw) {
-    constexpr std::string_view kHex = "0123456789abcdef";
     const std::string valid = to_utf8(raw);
     std::string_view rest = valid;
     out_ += '"';
@@ -103,9 +103,7 @@ class JsonRepairer {
         size = escape.size;
         out_ += escape.valid ? rest.substr(0, size) : "\\ufffd";
       } else if (byte < 0x20) {
-        out_ += "\\u00";
-        out_ += kHex[byte >> 4];
-        out_ += kHex[byte & 15];
+        out_ += "\\u00" + to_hex(byte);
       } else {
         out_ += rest.front();
       }

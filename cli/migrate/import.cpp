@@ -24,7 +24,7 @@ std::vector<std::string> read_master_list(const std::filesystem::path& path) {
   const auto bytes = read_text(path.parent_path() / "master_list", kMaxFileBytes);
   if (!bytes) return {};
   boost::system::error_code error;
-  const boost::json::value list = boost::json::parse(text_of_file(*bytes), error);
+  const boost::json::value list = boost::json::parse(without_byte_order_mark(*bytes), error);
   std::vector<std::string> out;
   if (error || !list.is_array()) return out;
   for (const boost::json::value& item : list.get_array()) {

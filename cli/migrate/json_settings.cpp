@@ -2,8 +2,11 @@
 
 #include <algorithm>
 #include <cctype>
+#include <sstream>
+#include <toml++/toml.h>
 #include <utility>
 
+#include <boost/algorithm/string/replace.hpp>
 #include <boost/json.hpp>
 
 #include "base/file_text.hpp"
@@ -18,66 +21,21 @@ namespace json = boost::json;
 constexpr std::size_t kMaxQuotedBytes = 48;
 constexpr std::string_view kBlanks = " \t\n";
 
-// Converts CRLF and CR to LF.
-std::string normalize_line_endings(std::string text) {
-  std::string out;
-  out.reserve(text.size());
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '\r') {
-      out += text[i];
-    } else if (i + 1 == text.size() || text[i + 1] != '\n') {
-      out += '\n';
-    }
-  }
-  return out;
-}
-
 std::size_t line_at(std::string_view text, std::size_t position) {
   return 1 + static_cast<std::size_t>(std::ranges::count(text.substr(0, position), '\n'));
-}
-
-// Guesses the mistake from the text at which the parser stopped.
-std::string guess_mistake(std::string_view rest) {
-  constexpr std::string_view kQuoteAdvice = "strings must be in straight double quotes: \"text\"";
-  if (rest.empty()) return "unexpected end of file: a }, a ] or a closing quote is missing";
-  for (const std::string_view start : {"{{", "{%", "<%", "${", "$"}) {
-    if (rest.starts_with(start)) return "found a template placeholder; render the template first";
-  }
-  for (const std::string_view quote : {"'", "“", "”", "„", "‘", "’", "«", "»"}) {
-    if (rest.starts_with(quote)) return std::string{kQuoteAdvice};
-  }
-  switch (rest.front()) {
-    case '"':
-    case '{':
-    case '[':
-      return "a comma or a colon is missing";
-    case '\n':
-      return "a closing quote is missing at the end of the line";
-    case '#':
-      return "comments must start with //, not #";
-    case '`':
-      return "found a backtick; the file must contain only JSON";
-    case '}':
-    case ']':
-    case ',':
-      return "a key or a value is missing";
-    default:
-      return std::isalpha(static_cast<unsigned char>(rest.front())) != 0
-                 ? std::string{kQuoteAdvice} + "; only numbers, true, false and null are unquoted"
-                 : "unexpected character";
-  }
 }
 
 std::string describe_parse_error(std::string_view text, std::size_t position,
                                  const json::error_code& error) {
   if (text.find_first_not_of(kBlanks) == std::string_view::npos) return "the file is empty";
-  if (error == json::error::too_deep) return "nested too deeply";
   // The parser stops at the second brace of a `{{` placeholder.
   if (position > 0 && position < text.size() && text[position - 1] == '{' && text[position] == '{')
     --position;
   const std::string_view rest = text.substr(std::min(position, text.size()));
-  return error == json::error::extra_data ? "unexpected text after the final }"
-                                          : guess_mistake(rest);
+  for (const std::string_view start : {"{{", "{%", "<%", "$"}) {
+    if (rest.starts_with(start)) return "found a template placeholder; render the template first";
+  }
+  return error.message();
 }
 
 json::value parse_json(std::string_view text, const std::string& name) {
@@ -147,7 +105,10 @@ std::string describe_value(const json::value& value) {
 }  // namespace
 
 JsonSettings::JsonSettings(std::string_view bytes, std::string name) : name_{std::move(name)} {
-  const std::string text = normalize_line_endings(text_of_file(bytes));
+  const auto utf8 = text_of_file(bytes);
+  if (!utf8) throw SettingsError{name_ + ": " + utf8.error()};
+  std::string text = boost::algorithm::replace_all_copy(std::string{*utf8}, "\r\n", "\n");
+  std::ranges::replace(text, '\r', '\n');
   json::value parsed = parse_json(text, name_);
   if (!parsed.is_object()) {
     throw SettingsError{name_ + ": expected one JSON object, got " + describe_value(parsed)};
@@ -263,20 +224,11 @@ std::string JsonSettings::reject_placeholder(std::string_view key, std::string_v
 }
 
 std::string toml_string(std::string_view text) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string out = "\"";
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (byte < 0x20 || byte == 0x7F) {
-      out += "\\u00";
-      out += kDigits[byte >> 4];
-      out += kDigits[byte & 15];
-      continue;
-    }
-    if (c == '"' || c == '\\') out += '\\';
-    out += c;
-  }
-  return out + '"';
+  const toml::value<std::string> value{text};
+  std::ostringstream out;
+  // Without further flags, the result is on one line and in double quotes.
+  out << toml::toml_formatter{value, toml::format_flags::allow_unicode_strings};
+  return out.str();
 }
 
 }  // namespace muster::cli

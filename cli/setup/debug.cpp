@@ -5,6 +5,7 @@
 #include <chrono>
 #include <ctime>
 #include <fcntl.h>
+#include <fmt/chrono.h>
 #include <sys/utsname.h>
 #include <utility>
 
@@ -78,14 +79,6 @@ std::string printable_lines(std::string_view text) {
   }
 }
 
-std::string format_current_time(const char* format) {
-  const std::time_t now = std::time(nullptr);
-  std::tm parts{};
-  std::array<char, 32> out{};
-  ::gmtime_r(&now, &parts);
-  return {out.data(), std::strftime(out.data(), out.size(), format, &parts)};
-}
-
 /// Creates a file that only its owner can read. Fails if the path exists.
 Result<void> create_private_file(const std::filesystem::path& path, const std::string& text) {
   UniqueFd file{::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600)};
@@ -124,7 +117,7 @@ int debug(const Target& target, const DebugOptions& options) {
   ::uname(&system);
   std::string report = "muster " + options.version + " on " + system.nodename + ", " +
                        system.sysname + ' ' + system.release + ' ' + system.machine + ", " +
-                       format_current_time("%Y-%m-%d %H:%M:%S UTC") +
+                       fmt::format("{:%F %T} UTC", fmt::gmtime(std::time(nullptr))) +
                        "\nPasswords, tokens and keys are redacted. Names and addresses of apps and "
                        "hosts are not: review this file before you share it.\n";
   const auto add = [&](const std::string& title, std::string text) {
@@ -144,8 +137,8 @@ int debug(const Target& target, const DebugOptions& options) {
   }
   std::filesystem::path path = options.output;
   if (path.empty()) {
-    path = "muster-debug-" + std::string{system.nodename} + format_current_time("-%Y%m%d-%H%M%S") +
-           ".txt";
+    path = "muster-debug-" + std::string{system.nodename} +
+           fmt::format("-{:%Y%m%d-%H%M%S}", fmt::gmtime(std::time(nullptr))) + ".txt";
   }
   if (const auto written = create_private_file(path, report); !written) {
     return complain("cannot write " + path.string() + ": " + written.error().message());

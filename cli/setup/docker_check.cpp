@@ -144,7 +144,7 @@ std::vector<PreflightResult> check_docker(const config::Config& config) {
   const auto settings = parse_docker_settings(read_host_file(engine->settings_file));
   if (!settings) {
     return {{Severity::advice, engine->settings_file.string() + ": " + settings.error(),
-             "fix the file, because Docker will not start with it"}};
+             "fix the file, because Docker or `muster docker install` will reject it"}};
   }
   DockerFindings found;
   if (config.dns.enabled) check_container_dns(config, *engine, *settings, found);

@@ -16,16 +16,6 @@ namespace {
 constexpr std::string_view kSectionMarker =
     "# Added by `muster docker install`. `muster docker remove` deletes this section.";
 
-std::string_view without_byte_order_mark(std::string_view text) {
-  constexpr std::string_view kMark = "\xEF\xBB\xBF";
-  return text.starts_with(kMark) ? text.substr(kMark.size()) : text;
-}
-
-/// Converts UTF-16, which is the only encoding of JSON with zero bytes that Docker accepts.
-std::string settings_as_utf8(std::string_view bytes) {
-  return bytes.find('\0') == std::string_view::npos ? std::string{bytes} : text_of_file(bytes);
-}
-
 /// Returns a line of muster.toml without its comment and the surrounding whitespace.
 std::string_view toml_statement(std::string_view line) {
   return trim(line.substr(0, line.find('#')));
@@ -83,7 +73,7 @@ std::vector<MemberSpan> find_members(std::string_view text) {
 
 /// Sets a top-level key to the JSON text `value`. An empty value removes the key.
 std::string with_member(std::string_view bytes, const std::string& key, const std::string& value) {
-  std::string text = settings_as_utf8(bytes);
+  std::string text{bytes};
   const std::string member = '"' + key + "\": " + value;
   if (trim(without_byte_order_mark(text)).empty()) {
     return value.empty() ? text : "{\n  " + member + "\n}\n";
@@ -106,8 +96,9 @@ std::string with_member(std::string_view bytes, const std::string& key, const st
 }  // namespace
 
 Result<DockerSettings, std::string> parse_docker_settings(std::string_view bytes) {
-  const std::string decoded = settings_as_utf8(bytes);
-  const std::string_view text = without_byte_order_mark(decoded);
+  const auto utf8 = text_of_file(bytes);
+  if (!utf8) return utf8.error();
+  const std::string_view text = *utf8;
   DockerSettings settings;
   if (trim(text).empty()) return settings;
   ErrorCode error;

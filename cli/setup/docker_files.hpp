@@ -23,11 +23,10 @@ struct DockerSettings {
   std::optional<bool> userland_proxy = {};
 };
 
-/// Accepts an empty file, a byte order mark and UTF-16, as Docker does. The error is a message.
+/// Accepts an empty file and a byte order mark, as Docker does. The error is a message.
 Result<DockerSettings, std::string> parse_docker_settings(std::string_view bytes);
 
-/// Sets the key `dns`, or removes it. The result is in UTF-8. parse_docker_settings() must accept
-/// `bytes`.
+/// Sets the key `dns`, or removes it. parse_docker_settings() must accept `bytes`.
 std::string with_docker_dns(std::string_view bytes, const DockerDns& dns);
 /// Does the same for the key `userland-proxy`.
 std::string with_docker_proxy(std::string_view bytes, std::optional<bool> enabled);

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstdint>
 #include <cstring>
+#include <functional>
 #include <iostream>
 #include <optional>
 #include <random>
@@ -12,6 +14,8 @@
 #include <unistd.h>
 #include <vector>
 
+#include "base/file_text.hpp"
+#include "base/hex.hpp"
 #include "base/io/state_file.hpp"
 #include "base/text.hpp"
 #include "cli/ask.hpp"
@@ -35,7 +39,7 @@ struct Line {
 
 std::vector<Line> lines_of(const std::string& file) {
   std::vector<Line> lines;
-  std::istringstream in{file};
+  std::istringstream in{std::string{without_byte_order_mark(file)}};
   for (std::string one; std::getline(in, one);) {
     const auto key = gossip::parse_key(one);
     lines.push_back({one, key ? gossip::key_id(*key) : ""});
@@ -95,11 +99,9 @@ int public_of() {
 
 int new_key() {
   std::random_device entropy;  // the kernel's, on this system
-  std::string text;
-  for (std::size_t i = 0; i < 2 * gossip::kKeyBytes; ++i) {
-    text += "0123456789abcdef"[entropy() & 15U];
-  }
-  print(text + '\n');
+  std::array<std::uint32_t, gossip::kKeyBytes / sizeof(std::uint32_t)> key{};
+  std::ranges::generate(key, std::ref(entropy));
+  print(to_hex(key) + '\n');
   return kGood;
 }
 

@@ -6,7 +6,6 @@
 
 #include <boost/json/serialize.hpp>
 
-#include "base/json_text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
 #include "cli/setup/resolv.hpp"
@@ -36,14 +35,9 @@ std::string node_file_directory(const NetworkOptions& options) {
 
 /// Returns the text that network_install() writes for a network whose node.json is in `directory`.
 std::string cni_file(const std::string& name, const std::string& directory) {
-  std::string out = "{\"name\": ";
-  append_json_string(out, name);
-  out += ", \"type\": ";
-  append_json_string(out, kPluginType);
-  if (directory != network::kDefaultDirectory) {
-    out += ", \"folder\": ";
-    append_json_string(out, directory);
-  }
+  const auto quote = [](boost::json::string_view text) { return boost::json::serialize(text); };
+  std::string out = "{\"name\": " + quote(name) + ", \"type\": " + quote(kPluginType);
+  if (directory != network::kDefaultDirectory) out += ", \"folder\": " + quote(directory);
   return out + "}\n";
 }
 

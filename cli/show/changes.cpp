@@ -1,10 +1,10 @@
 // `muster changes`: the daemon's recent events, as a table or as a stream.
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <cstdio>
 #include <ctime>
+#include <fmt/chrono.h>
 #include <poll.h>
 #include <set>
 #include <unistd.h>
@@ -60,11 +60,7 @@ class EventFilter {
 
 /// Formats the time in UTC, as the daemon's log does.
 std::string clock_time(double unix_time) {
-  const auto seconds = static_cast<std::time_t>(unix_time);
-  std::tm parts{};
-  std::array<char, 32> out{};
-  if (gmtime_r(&seconds, &parts) == nullptr) return {};
-  return {out.data(), std::strftime(out.data(), out.size(), "%Y-%m-%d %H:%M:%S", &parts)};
+  return fmt::format("{:%F %T}", fmt::gmtime(static_cast<std::time_t>(unix_time)));
 }
 
 std::string show_changes(const api::Changes& recent, bool is_filtered) {

@@ -24,8 +24,10 @@ std::vector<gossip::Key> read_key_file(const std::filesystem::path& path, std::s
   const std::string wanted = std::to_string(most) + (most == 1 ? " key" : " keys") +
                              " of 64 hexadecimal digits, one per line";
   config::require_private(path, option);
-  const auto text = read_text(path);
-  std::istringstream in{text_of_file(text ? *text : std::string{})};
+  const auto bytes = read_text(path);
+  const auto text = text_of_file(bytes ? *bytes : std::string_view{});
+  if (!text) throw ConfigError{path.string() + ": " + std::string{option} + ": " + text.error()};
+  std::istringstream in{std::string{*text}};
   unsigned number = 0;
   for (std::string line; std::getline(in, line);) {
     ++number;

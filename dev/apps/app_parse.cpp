@@ -236,13 +236,9 @@ std::string why_no_json(std::string_view text, std::size_t at) {
 }  // namespace
 
 Result<AppFile, AppError> parse_apps(std::string_view octets, bool stand_ins, Typos typos) {
-  const std::string text = text_of_file(octets);
-  // An editor's own code page: which one cannot be told, and its letters would be lost.
-  if (const std::size_t lost = is_utf8(octets) ? std::string::npos : text.find("\xEF\xBF\xBD");
-      lost != std::string::npos) {
-    return AppError{.where = line_and_column(text, lost),
-                    .what = "invalid encoding; save the file as UTF-8"};
-  }
+  const auto utf8 = text_of_file(octets);
+  if (!utf8) return AppError{.where = "encoding", .what = utf8.error()};
+  const std::string_view text = *utf8;
   json::parser parser;
   json::error_code error;
   const std::size_t read = parser.write_some(text.data(), text.size(), error);

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <cstdio>
 #include <ctime>
+#include <fmt/chrono.h>
 #include <numeric>
 
 #include "dev/json_writer.hpp"
@@ -48,12 +49,8 @@ std::string printed(const char* format, double value) {
 
 /// "22:04:31.250", UTC: to be compared with what the cluster's terminal says.
 std::string clock_time(double wall_seconds) {
-  const auto whole = static_cast<std::time_t>(wall_seconds);
-  std::tm parts{};
-  gmtime_r(&whole, &parts);
-  char text[32];
-  std::strftime(text, sizeof text, "%H:%M:%S", &parts);
-  return text + printed("%.3f", wall_seconds - std::floor(wall_seconds)).substr(1);
+  return fmt::format("{:%T}", fmt::gmtime(static_cast<std::time_t>(wall_seconds))) +
+         printed("%.3f", wall_seconds - std::floor(wall_seconds)).substr(1);
 }
 
 std::string kinds(const std::map<LoadFailure, std::uint64_t>& counts) {

@@ -3,6 +3,7 @@
 #include <array>
 #include <openssl/evp.h>
 
+#include "base/hex.hpp"
 #include "dev/mesos/master_json.hpp"
 
 namespace muster::dev {
@@ -64,14 +65,9 @@ std::string base64(std::string_view bytes) {
 }
 
 std::string make_uuid(Rng& rng) {
-  constexpr std::string_view kHex = "0123456789abcdef";
-  std::string out;
-  for (const std::uint8_t octet : random_uuid(rng)) {
-    if (out.size() == 8 || out.size() == 13 || out.size() == 18 || out.size() == 23) out += '-';
-    out += kHex[octet >> 4];
-    out += kHex[octet & 15];
-  }
-  return out;
+  std::string text = to_hex(random_uuid(rng));
+  for (const std::size_t dash : {8U, 13U, 18U, 23U}) text.insert(dash, 1, '-');
+  return text;
 }
 
 Master::Master(Identity identity, std::uint64_t seed, WallTime now)

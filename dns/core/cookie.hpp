@@ -34,7 +34,4 @@ class Cookies {
   Secret secret_;
 };
 
-/// SipHash-2-4 with 64 bits of output; `key` is 16 octets.
-std::uint64_t siphash24(const Cookies::Secret& key, std::span<const std::byte> data) noexcept;
-
 }  // namespace muster::dns

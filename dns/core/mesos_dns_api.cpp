@@ -7,7 +7,8 @@
 #include <tuple>
 #include <utility>
 
-#include "base/json_text.hpp"
+#include <boost/json/serialize.hpp>
+
 #include "base/text.hpp"
 #include "dns/core/name.hpp"
 #include "dns/core/responder.hpp"
@@ -35,14 +36,14 @@ class Json {
   }
   Json& key(std::string_view name) {
     comma();
-    append_json_string(out_, name);
+    out_ += boost::json::serialize(boost::json::string_view{name});
     out_ += ':';
     first_ = true;
     return *this;
   }
   Json& text(std::string_view value) {
     comma();
-    append_json_string(out_, value);
+    out_ += boost::json::serialize(boost::json::string_view{value});
     return *this;
   }
   Json& number(std::uint64_t value) {

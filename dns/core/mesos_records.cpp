@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <span>
 
+#include "base/hex.hpp"
 #include "base/label.hpp"
 #include "base/text.hpp"
 #include "dns/core/task_hash.hpp"
@@ -71,18 +72,9 @@ bool covers(const std::vector<Endpoint>& ports, Addresses addresses) {
 }
 
 std::string address_label(const IpAddress& address) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string text = "ip-";
-  if (address.is_v4()) {
-    text += address.to_string();
-    std::replace(text.begin(), text.end(), '.', '-');
-    return text;
-  }
-  for (const std::uint8_t octet : address.octets()) {
-    text += kDigits[octet >> 4];
-    text += kDigits[octet & 15];
-  }
-  return text;
+  std::string text = address.is_v4() ? address.to_string() : to_hex(address.octets());
+  std::replace(text.begin(), text.end(), '.', '-');
+  return "ip-" + text;
 }
 
 std::string agent_tail(const AgentId& agent) {

@@ -6,6 +6,7 @@
 
 #include "base/byte_reader.hpp"
 #include "base/endpoint.hpp"
+#include "base/hex.hpp"
 #include "base/text.hpp"
 #include "dns/core/name.hpp"
 #include "dns/core/types.hpp"
@@ -39,18 +40,9 @@ constexpr std::array<std::string_view, 12> kRcodes{"NOERROR", "FORMERR", "SERVFA
                                                    "NOTIMP",  "REFUSED", "YXDOMAIN", "YXRRSET",
                                                    "NXRRSET", "NOTAUTH", "NOTZONE",  "DSOTYPENI"};
 
-std::string hex(View bytes) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string out;
-  for (const std::byte octet : bytes) {
-    out += kDigits[std::to_integer<std::size_t>(octet >> 4)];
-    out += kDigits[std::to_integer<std::size_t>(octet & std::byte{15})];
-  }
-  return out;
-}
-
 std::string unknown_data(View data) {
-  return "\\# " + std::to_string(data.size()) + (data.empty() ? "" : " " + hex(data));
+  const std::string_view bytes{reinterpret_cast<const char*>(data.data()), data.size()};
+  return "\\# " + std::to_string(data.size()) + (data.empty() ? "" : " " + to_hex(bytes));
 }
 
 std::string quoted(View text) {

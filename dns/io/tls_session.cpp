@@ -1,9 +1,9 @@
 #include "dns/io/tls_session.hpp"
 
 #include <algorithm>
-#include <array>
 #include <cstring>
 #include <ctime>
+#include <fmt/chrono.h>
 #include <openssl/bio.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -69,9 +69,8 @@ std::string holders(const X509* certificate) {
 
 std::string time_text(const ASN1_TIME* time) {
   std::tm parts{};
-  std::array<char, 32> out{};
   if (ASN1_TIME_to_tm(time, &parts) != 1) return "an unknown time";
-  return {out.data(), std::strftime(out.data(), out.size(), "%Y-%m-%d %H:%M UTC", &parts)};
+  return fmt::format("{:%F %R} UTC", parts);
 }
 
 bool still_good(const SSL_SESSION* ticket) {

@@ -5,6 +5,7 @@
 #include <string_view>
 #include <utility>
 
+#include "base/file_text.hpp"
 #include "base/text.hpp"
 #include "edge/core/label_syntax.hpp"
 #include "edge/core/permissions.hpp"
@@ -13,7 +14,6 @@
 namespace muster::edge {
 namespace {
 
-constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
 constexpr std::string_view kAlert = "[ALERT]";
 
 constexpr auto kSectionKeywords = std::to_array<std::string_view>(
@@ -24,7 +24,7 @@ constexpr auto kSectionKeywords = std::to_array<std::string_view>(
 class FileMerger {
  public:
   Additions merge(const AdditionFiles& files) {
-    for (const auto& [name, text] : files) add_file(name, without_bom(text));
+    for (const auto& [name, text] : files) add_file(name, without_byte_order_mark(text));
     if (unused_defaults_) problems_.push_back(*unused_defaults_);
     out_.http = with_scoped_allow(out_.http);
     return std::move(out_);
@@ -144,11 +144,6 @@ Additions additions_of(const AdditionFiles& files, std::vector<LineProblem>* pro
   Additions additions = merger.merge(files);
   if (problems != nullptr) *problems = merger.problems();
   return additions;
-}
-
-std::string_view without_bom(std::string_view text) noexcept {
-  if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
-  return text;
 }
 
 std::string first_alert(const std::string& output) {

@@ -25,9 +25,6 @@ struct LineProblem {
 /// effect are omitted and added to `problems`, so that the other rules of their file stay in force.
 Additions additions_of(const AdditionFiles& files, std::vector<LineProblem>* problems = nullptr);
 
-/// Removes a leading byte order mark.
-std::string_view without_bom(std::string_view text) noexcept;
-
 /// Returns the first alert in HAProxy's output, without its prefix.
 std::string first_alert(const std::string& output);
 

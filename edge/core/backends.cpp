@@ -2,6 +2,7 @@
 
 #include <array>
 
+#include "base/hex.hpp"
 #include "base/sha1.hpp"
 #include "base/text.hpp"
 #include "edge/core/sections.hpp"
@@ -26,12 +27,7 @@ constexpr std::array kSparePools{
 }  // namespace
 
 std::string digest(std::string_view text) {
-  constexpr std::string_view kHex = "0123456789abcdef";
-  std::string out;
-  for (const std::uint8_t byte : sha1(text)) {
-    out.append(1, kHex[byte >> 4]).append(1, kHex[byte & 15]);
-  }
-  return out.substr(0, kDigits);
+  return to_hex(sha1(text)).substr(0, kDigits);
 }
 
 std::span<const SparePool> spare_pools() noexcept {

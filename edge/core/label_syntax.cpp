@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/hex.hpp"
+
 namespace muster::edge {
 namespace {
 
@@ -37,14 +39,13 @@ bool is_redirect_target(std::string_view text) noexcept {
 }
 
 std::string percent_encode(std::string_view text) {
-  constexpr std::string_view kHex = "0123456789abcdef";
   std::string out;
   for (const char c : text) {
     const auto byte = static_cast<unsigned char>(c);
     if (consists_of({&c, 1}, "-._~/@")) {
       out += c;
     } else {
-      out.append(1, '%').append(1, kHex[byte >> 4]).append(1, kHex[byte & 15]);
+      out += '%' + to_hex(byte);
     }
   }
   return out;

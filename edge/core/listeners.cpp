@@ -4,6 +4,7 @@
 #include <array>
 #include <optional>
 
+#include "base/file_text.hpp"
 #include "base/text.hpp"
 #include "edge/core/additions.hpp"
 #include "edge/core/permissions.hpp"
@@ -110,7 +111,7 @@ std::string reservation_reason(const Bind& bind, const MainSettings& settings) {
 
 std::vector<NodeListener> read_listeners(std::string_view text, const std::string& owner) {
   std::vector<NodeListener> listeners;
-  for (const std::string_view line : split(without_bom(text), "\n")) {
+  for (const std::string_view line : split(without_byte_order_mark(text), "\n")) {
     if (!trim(line).starts_with("bind") && !trim(line).starts_with("stats")) continue;
     std::vector<std::string> words = line_words(line);
     if (words.size() > 2 && words[0] == "stats" && words[1] == "socket") words = {"bind", words[2]};
@@ -140,7 +141,7 @@ std::string find_file_conflict(std::string_view text, const MainSettings& settin
     std::string conflict = listener_conflict(listener, settings);
     if (!conflict.empty()) return conflict;
   }
-  for (const std::string_view line : split(without_bom(text), "\n")) {
+  for (const std::string_view line : split(without_byte_order_mark(text), "\n")) {
     const std::vector<std::string> words = line_words(line);
     if (words.size() < 2 || (words[0] != "backend" && words[0] != "listen")) continue;
     if (parse_pooled_name(words[1]) || is_dedicated_backend(words[1])) {

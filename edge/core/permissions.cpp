@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "base/file_text.hpp"
 #include "base/text.hpp"
 #include "edge/core/additions.hpp"
 
@@ -99,7 +100,7 @@ std::string find_permission_error(std::string_view text, const HaproxyPermission
   std::string root_directives;
   std::string file_error;
   bool in_userlist = false;  // there, `user` and `group` define accounts
-  for (const std::string_view line : split(without_bom(text), "\n")) {
+  for (const std::string_view line : split(without_byte_order_mark(text), "\n")) {
     const std::vector<std::string> words = line_words(line);
     if (words.empty()) continue;
     const std::string first = ascii_lower(words.front());

@@ -1,5 +1,8 @@
 #include "gossip/core/types.hpp"
 
+#include <array>
+
+#include "base/hex.hpp"
 #include "base/text.hpp"
 
 namespace muster::gossip {
@@ -29,16 +32,8 @@ std::optional<NodeUid> NodeUid::parse(std::string_view text) noexcept {
 }
 
 std::string NodeUid::to_string() const {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string text;
-  text.reserve(36);
-  unsigned nibble = 0;
-  while (text.size() < 36) {
-    if (dash_at(text.size())) text.push_back('-');
-    const std::uint64_t word = nibble < 16 ? high : low;
-    text.push_back(kDigits[(word >> (60 - 4 * (nibble % 16))) & 0xF]);
-    ++nibble;
-  }
+  std::string text = to_hex(std::array{high, low});
+  for (const std::size_t dash : {8U, 13U, 18U, 23U}) text.insert(dash, 1, '-');
   return text;
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/fields.hpp"
+#include "base/hex.hpp"
 #include "base/text.hpp"
 #include "network/core/addresses.hpp"
 
@@ -43,14 +44,7 @@ std::optional<MacAddress> parse_mac_address(std::string_view text) {
 }
 
 std::string format_mac_address(const MacAddress& mac) {
-  constexpr std::string_view kHex = "0123456789abcdef";
-  std::string text;
-  for (const std::uint8_t byte : mac) {
-    if (!text.empty()) text += ':';
-    text += kHex[byte >> 4];
-    text += kHex[byte & 15];
-  }
-  return text;
+  return join(mac, ":", [](std::uint8_t byte) { return to_hex(byte); });
 }
 
 bool AddressRequest::add_ip(std::string_view text) {

@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <array>
 
+#include "base/hex.hpp"
+#include "base/text.hpp"
+
 namespace muster::network {
 namespace {
 
 constexpr std::string_view kNamePrefix = "mu";
-constexpr std::string_view kDigits = "0123456789abcdef";
 constexpr std::size_t kNameSize = kNamePrefix.size() + 8;
 
 }  // namespace
@@ -66,23 +68,15 @@ IpAddress embedded_v4(const IpAddress& address) noexcept {
 }
 
 std::string container_interface(const IpAddress& v4) {
-  std::string name{kNamePrefix};
-  for (const std::uint8_t byte : v4.v4()) {
-    name += kDigits[byte >> 4];
-    name += kDigits[byte & 15];
-  }
-  return name;
+  return std::string{kNamePrefix} + to_hex(v4.v4());
 }
 
 std::optional<IpAddress> parse_container_interface(std::string_view interface) noexcept {
   if (interface.size() != kNameSize || !interface.starts_with(kNamePrefix)) return std::nullopt;
-  std::uint32_t number = 0;
-  for (const char c : interface.substr(kNamePrefix.size())) {
-    const std::size_t digit = kDigits.find(c);
-    if (digit == std::string_view::npos) return std::nullopt;
-    number = number << 4 | static_cast<std::uint32_t>(digit);
-  }
-  return v4_from_number(number);
+  const std::string_view digits = interface.substr(kNamePrefix.size());
+  const auto number = parse_number<std::uint32_t>(digits, 16);
+  if (!number || digits.find_first_of("ABCDEF") != std::string_view::npos) return std::nullopt;
+  return v4_from_number(*number);
 }
 
 }  // namespace muster::network

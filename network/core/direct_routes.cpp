@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "base/hex.hpp"
 #include "base/text.hpp"
 
 namespace muster::network {
@@ -45,10 +46,8 @@ std::optional<DirectMode> parse_direct_mode(std::string_view text) {
 }
 
 std::string encode(const DirectOffer& offer) {
-  constexpr std::string_view kHex = "0123456789abcdef";
   std::string text{kModeNames.at(static_cast<std::size_t>(offer.mode))};
-  text += ' ';
-  for (const std::uint8_t byte : offer.mac) text += {kHex[byte >> 4U], kHex[byte & 0xFU]};
+  text += ' ' + to_hex(offer.mac);
   return offer.address6 ? text + ' ' + offer.address6->to_string() : text;
 }
 

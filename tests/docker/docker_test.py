@@ -322,11 +322,11 @@ def test_long_removal_keeps_empty_files_encodings_and_later_edits(site):
     settings, config = engine.file(SETTINGS), engine.node.directory / "conf.d/docker.toml"
     assert engine.muster("docker", "remove").returncode == 0
     try:
-        for original in (b"", '{"debug": false}'.encode("utf-16")):
+        for original in (b"", '{"debug": false}'.encode("utf-8-sig")):
             settings.write_bytes(original)
             files = read_files(engine)
             assert engine.muster("docker", "install").returncode == 0
-            assert json.loads(settings.read_text())["dns"][0] == "172.17.0.1"
+            assert json.loads(settings.read_bytes())["dns"][0] == "172.17.0.1"
             config.write_text(config.read_text().replace("\ndns_address", "\n# our bridge\ndns_address"))
             assert engine.muster("docker", "remove").returncode == 0
             assert read_files(engine) == files

@@ -1,4 +1,4 @@
-// Checks of /runbook. The daemon renders it, so the stand-in server cannot serve it.
+// Checks of /runbook. The build renders it, so the stand-in server cannot serve it.
 
 import assert from 'node:assert/strict';
 import {readFile} from 'node:fs/promises';
@@ -27,7 +27,7 @@ export async function checkRunbook(page) {
     for (const code of copy.querySelectorAll('code')) code.remove();
     return copy.textContent;
   });
-  assert.match(await (await fetch(`${base}page/runbook.md`)).text(), markup);
+  assert.match(await read('../../docs/runbook.md'), markup);
   assert.doesNotMatch(prose, markup);
 
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth) <= page.viewportSize().width);

@@ -7,6 +7,7 @@
 #include <system_error>
 #include <utility>
 
+#include "base/hex.hpp"
 #include "base/io/state_file.hpp"
 #include "base/sha1.hpp"
 #include "base/shown_text.hpp"
@@ -90,11 +91,7 @@ bool is_safe_name(const std::string& name) {
 
 /// The `+` is not in any safe name, so this cannot collide with one.
 std::string hashed_name(const std::string& file) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string name = "sha1+";
-  for (const std::uint8_t byte : sha1(file))
-    name.append({kDigits[byte >> 4U], kDigits[byte & 15U]});
-  return name + ".pem";
+  return "sha1+" + to_hex(sha1(file)) + ".pem";
 }
 
 }  // namespace

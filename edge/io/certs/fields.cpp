@@ -1,8 +1,8 @@
 #include "edge/io/certs/fields.hpp"
 
 #include <algorithm>
-#include <array>
 #include <ctime>
+#include <fmt/chrono.h>
 #include <memory>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
@@ -48,11 +48,7 @@ std::int64_t unix_time(const ASN1_TIME* time) {
 }
 
 std::string format_date(std::int64_t unix_time) {
-  std::array<char, 32> text{};
-  const std::time_t seconds = unix_time;
-  std::tm fields{};
-  gmtime_r(&seconds, &fields);
-  return {text.data(), std::strftime(text.data(), text.size(), "%Y-%m-%d", &fields)};
+  return fmt::format("{:%F}", fmt::gmtime(std::time_t{unix_time}));
 }
 
 std::string pem_text(X509* certificate, const std::vector<X509*>& chain, EVP_PKEY* key) {

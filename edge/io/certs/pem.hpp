@@ -24,7 +24,7 @@ struct Pem {
   std::string problem;
 };
 
-/// Accepts any line endings, indentation, single-line PEM, UTF-8 and UTF-16.
+/// Accepts any line endings, blank lines, indentation and byte order marks.
 Pem read_pem(std::string_view bytes);
 
 }  // namespace muster::edge::certs

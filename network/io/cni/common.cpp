@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/hex.hpp"
 #include "base/sha1.hpp"
 #include "network/core/addresses.hpp"
 
@@ -32,13 +33,7 @@ std::string interface_alias(const AttachmentId& call) {
   std::string alias = call.container + ' ' + call.interface;
   if (alias.size() <= kMaxAliasText) return alias;
   // The IDs of deeply nested containers exceed the kernel's limit.
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string digest = "sha1 ";
-  for (const std::uint8_t byte : sha1(alias)) {
-    digest += kDigits[byte >> 4];
-    digest += kDigits[byte & 15];
-  }
-  return digest;
+  return "sha1 " + to_hex(sha1(alias));
 }
 
 Result<Sandbox, std::string> Sandbox::open(const std::string& path) {

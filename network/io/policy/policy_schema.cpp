@@ -9,10 +9,12 @@
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/rtnetlink.h>
 
+#include "base/hex.hpp"
 #include "base/io/nft/fields.hpp"
 #include "base/io/nft/tables.hpp"
 #include "base/policy_labels.hpp"
 #include "base/sha1.hpp"
+#include "base/text.hpp"
 #include "network/core/docker_containers.hpp"
 #include "network/io/policy/policy_egress.hpp"
 #include "network/io/policy/policy_table.hpp"
@@ -43,13 +45,6 @@ constexpr const char* kDockerChain = "from_docker";
 constexpr const char* kMarkChain = "mark_outside_clients";
 constexpr const char* kDestinationChain = "by_destination";
 constexpr std::string_view kRemoteAllowPrefix = "remote_allow_";
-constexpr std::string_view kHexDigits = "0123456789abcdef";
-
-std::string to_hex(netlink::Bytes bytes) {
-  std::string out;
-  for (const std::uint8_t byte : bytes) out += {kHexDigits[byte >> 4], kHexDigits[byte & 15]};
-  return out;
-}
 
 std::string digest(std::string_view text) {
   constexpr std::size_t kBytes = 10;
@@ -61,7 +56,7 @@ std::string digest(std::string_view text) {
 std::vector<AllowEntry> entries_of_allow_set(std::string_view name) {
   std::string text;
   for (std::size_t i = kRemoteAllowPrefix.size(); i + 1 < name.size(); i += 2) {
-    text += static_cast<char>(kHexDigits.find(name[i]) << 4 | kHexDigits.find(name[i + 1]));
+    text += static_cast<char>(parse_number<std::uint8_t>(name.substr(i, 2), 16).value_or(0xFF));
   }
   const auto policy = parse_policy("unused", text);
   return policy ? policy->allow : std::vector<AllowEntry>{};
@@ -171,8 +166,7 @@ std::set<std::string> blocked_port_sets(const NodeFile& node) {
 
 std::string remote_allow_set(const AllowEntry& entry) {
   const std::string text = to_string(entry);
-  return std::string{kRemoteAllowPrefix} +
-         to_hex({reinterpret_cast<const std::uint8_t*>(text.data()), text.size()});
+  return std::string{kRemoteAllowPrefix} + to_hex(text);
 }
 
 std::set<std::string> remote_allow_sets(const RemoteElements& elements) {

@@ -125,7 +125,9 @@ FORMATS = {  # each function returns the files for a key pair
     "key-first": lambda pair: {"key-first.pem": pair.key + pair.certificate},
     "separate-key": lambda pair: {"separate.crt": pair.certificate, "separate.key": pair.key},
     "crlf": lambda pair: {"crlf.pem": pair.pem.replace("\n", "\r\n")},
-    "utf-16": lambda pair: {"utf-16.pem": pair.pem.encode("utf-16")},
+    "blank-lines": lambda pair: {"blank-lines.pem": pair.pem.replace("\n", "\r\n \r\n")},
+    "exported": lambda pair: {"exported.pem": b"Bag Attributes\n    friendlyName: J\xfcrgen\n" + pair.pem.encode()},
+    "unwrapped": lambda pair: {"unwrapped.pem": re.sub(r"(?<!-)\n(?!-)", "", pair.pem)},
     "byte-order-mark": lambda pair: {"mark.pem": pair.pem.encode("utf-8-sig")},
     "indented": lambda pair: {"indented.pem": "".join(f"    {line}\n" for line in pair.pem.splitlines())},
     "traditional-rsa": lambda pair: {"with a space.pem": pair.certificate + openssl("rsa", "-traditional", stdin=pair.key)},
@@ -134,7 +136,7 @@ FORMATS = {  # each function returns the files for a key pair
                              "../live/privkey.pem": pair.key, "../live/README": "This directory contains your keys"},
 }
 INVALID_FILES = ["subdirectory/no-key.pem", "wrong-key.pem", "expired.pem", "empty.pem", "blank.pem", "der.crt", "truncated.pem",
-                 "damaged.pem", "weak.pem", "subdirectory/encrypted.pem", "text.pem", "dangling.pem"]
+                 "damaged.pem", "weak.pem", "subdirectory/encrypted.pem", "text.pem", "dangling.pem", "utf-16.pem", "single-line.pem"]
 
 
 @functools.cache
@@ -200,6 +202,8 @@ def mixed_report(module_directory):
         "weak.pem": self_signed("weak.example", key_type=["rsa:1024"]).pem,
         "subdirectory/encrypted.pem": other.certificate + openssl("pkey", "-aes128", "-passout", "pass:x", stdin=good.key),
         "text.pem": "see the wiki",
+        "utf-16.pem": good.pem.encode("utf-16"),
+        "single-line.pem": good.pem + other.certificate.replace("\n", " "),
     })
 
 
@@ -207,6 +211,13 @@ def mixed_report(module_directory):
 def test_invalid_file_is_rejected_and_logged_with_the_reason(mixed_report, name):
     assert mixed_report.refused.get(name) and name not in mixed_report.served
     assert line_mentions(mixed_report.log, name, mixed_report.refused[name])
+
+
+def test_reason_gives_the_fix_for_an_encoding_or_a_passphrase(mixed_report, directory):
+    assert mentions(mixed_report.refused["utf-16.pem"], "iconv")
+    pair = self_signed("locked.example")
+    locked = pair.certificate + openssl("ec", "-aes128", "-passout", "pass:x", stdin=pair.key)
+    assert Store(directory).install({"locked.pem": locked}).refused["locked.pem"] == mixed_report.refused["subdirectory/encrypted.pem"]
 
 
 def test_each_defect_has_its_own_reason_except_that_blank_is_empty(mixed_report):

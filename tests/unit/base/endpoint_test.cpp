@@ -32,6 +32,14 @@ TEST_CASE("an IPv4 address is four decimal octets and nothing else") {
   }
 }
 
+TEST_CASE("an address is parsed to the end of its text, and no further") {
+  CHECK_FALSE(IpAddress::parse(std::string_view{"1.2.3.4\0x", 9}));
+  CHECK_FALSE(IpAddress::parse(std::string_view{"::1\0", 4}));
+  CHECK(IpAddress::parse(std::string_view{"1.2.3.45", 7})->to_string() == "1.2.3.4");
+  CHECK(IpAddress::parse("1111:2222:3333:4444:5555:6666:255.255.255.255"));  // the longest form
+  CHECK_FALSE(IpAddress::parse("1111:2222:3333:4444:5555:6666:255.255.255.2555"));
+}
+
 TEST_CASE("IPv6 text is read by RFC 4291 and written by RFC 5952") {
   struct Row {
     std::string_view text;

@@ -8,32 +8,29 @@
 using namespace muster;
 using namespace std::string_view_literals;
 
-TEST_CASE("text_of_file converts UTF-16, byte-order marks and invalid bytes to UTF-8") {
+TEST_CASE("text_of_file accepts UTF-8 with or without a byte order mark") {
+  for (const std::string text : {"", "a", "aé\r\n\r\n\uFFFD"}) {
+    CAPTURE(text);
+    CHECK(*text_of_file(text) == text);
+    CHECK(*text_of_file("\xEF\xBB\xBF" + text) == text);
+  }
+}
+
+TEST_CASE("text_of_file rejects other encodings, and gives the line and the fix") {
   struct Row {
     std::string_view bytes;
-    std::string_view text;
+    std::string_view location;
   };
   const Row rows[] = {
-      {"", ""},
-      {"a", "a"},
-      {"aé", "aé"},
-      {"\xEF\xBB\xBF", ""},
-      {"\xEF\xBB\xBF{}", "{}"},
-      {"J\xFCrgen", "J\uFFFDrgen"},
-      {"\xFF\xFE", ""},
-      {"\xFF\xFE{\0}\0"sv, "{}"},
-      {"\xFE\xFF\0{\0}"sv, "{}"},
-      {"{\0\xE9\0\x20\xAC"sv, "{\u00E9\uAC20"},
-      {"\0{\x20\xAC"sv, "{€"},
-      {"\xFE\xFF\xD8\x3D\xDE\x00"sv, "\U0001F600"},
-      {"\xFE\xFF\xD8\x3D\0a"sv, "\uFFFDa"},
-      {"\xFE\xFF\xDE\x00\0a"sv, "\uFFFDa"},
-      {"\xFE\xFF\0a\0"sv, "a\uFFFD"},
-      {"\xFE\xFF\xD8\x3D"sv, "\uFFFD"},
-      {"\0\0"sv, "\0\0"sv},
+      {"\xFF\xFE{\0}\0"sv, "line 1 "},    {"\xFE\xFF\0{\0}"sv, "line 1 "},
+      {"{\0\n\0}\0"sv, "line 1 "},        {"é\nJ\xFCrgen\n", "line 2 "},
+      {"a\r\n\r\n\0\n\xFF"sv, "line 3 "}, {"a\n\xC3", "line 2 "},
   };
   for (const Row& row : rows) {
-    CAPTURE(row.text);
-    CHECK(text_of_file(row.bytes) == row.text);
+    CAPTURE(row.bytes);
+    const auto text = text_of_file(row.bytes);
+    REQUIRE_FALSE(text.has_value());
+    CHECK(text.error().starts_with(row.location));
+    CHECK(text.error().contains("iconv"));
   }
 }

@@ -98,13 +98,17 @@ TEST_CASE("a truncated or corrupt gzip response is an error") {
     corrupt[at] ^= 1;
     CHECK(fetch_gzip(corrupt).error != "");
   }
+  CHECK(fetch_gzip(valid + 'x').error != "");
+  CHECK(fetch_gzip(valid + valid).error != "");
 }
 
 TEST_CASE("gzip input with optional header fields can arrive byte by byte") {
   const std::string text = numbers(1000);
   std::string input = metrics::gzip(text);
   input[3] = 0x1e;  // an extra field, a name, a comment and a header checksum
-  input.insert(10, std::string{"\2\0xxname\0comment\0cc", 19});
+  input.insert(10, std::string{"\2\0xxname\0comment\0", 17});
+  const auto checksum = crc32(0, reinterpret_cast<const Bytef*>(input.data()), 27);
+  input.insert(27, std::string{static_cast<char>(checksum), static_cast<char>(checksum >> 8U)});
   GzipDecoder decoder;
   std::string decoded;
   std::string buffer(7, '\0');

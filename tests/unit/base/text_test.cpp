@@ -1,11 +1,13 @@
 #include "base/text.hpp"
 
+#include <array>
 #include <cstdint>
 
 #include <doctest/doctest.h>
 
 #include "base/fields.hpp"
 #include "base/hash.hpp"
+#include "base/hex.hpp"
 #include "base/member.hpp"
 #include "base/task.hpp"
 
@@ -70,6 +72,12 @@ TEST_CASE("mix matches the first output of SplitMix64") {
 TEST_CASE("FNV-1a matches the reference values") {
   CHECK(fnv1a32(std::string_view{"foobar"}) == 0xBF9CF968);
   CHECK(fnv1a64(std::string_view{"foobar"}) == 0x85944171F73967E8);
+}
+
+TEST_CASE("to_hex writes lowercase digits and keeps leading zeros") {
+  CHECK(to_hex(std::string_view{"\x01\xAB\xFF"}) == "01abff");
+  CHECK(to_hex(std::array<std::uint32_t, 2>{0x1F, 0xA0000000}) == "0000001fa0000000");
+  CHECK(to_hex(std::uint8_t{10}) == "0a");
 }
 
 TEST_CASE("a VIP label prints as host and port") {

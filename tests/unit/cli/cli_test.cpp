@@ -12,7 +12,9 @@
 #include <boost/json.hpp>
 #include <doctest/doctest.h>
 
+#include "cli/ask.hpp"
 #include "cli/commands.hpp"
+#include "cli/migrate/json_settings.hpp"
 #include "cli/setup/keys.hpp"
 #include "cli/show/find_vip.hpp"
 #include "cli/show/status.hpp"
@@ -25,6 +27,15 @@ namespace {
 
 namespace json = boost::json;
 using api::from_json;
+
+TEST_CASE("a query value keeps only its unreserved characters") {
+  CHECK(escaped("aZ9-._~ +/[é]&") == "aZ9-._~%20%2B%2F%5B%C3%A9%5D%26");
+}
+
+TEST_CASE("an imported string is written on one line in double quotes") {
+  CHECK(toml_string("") == R"("")");
+  CHECK(toml_string("é'\"\\\n\x01\x7F") == R"("é'\"\\\n\u0001\u007F")");
+}
 
 TEST_CASE("printable text cannot drive a terminal") {
   struct Row {
@@ -260,6 +271,7 @@ TEST_CASE("keys: a key file is edited line by line, and comments stay") {
   CHECK(both == "# ours\n" + one + "\n" + two + "\n");
   CHECK(edit(both, "use", two) == "# ours\n" + two + "\n" + one + "\n");
   CHECK(edit(both, "drop", two) == file);
+  CHECK(edit("\xEF\xBB\xBF" + one + "\n" + two + "\n", "use", two) == two + "\n" + one + "\n");
   // A repeated action changes nothing, not even a missing final newline.
   CHECK(edit(both, "add", two) == both);
   CHECK(edit(one, "use", one) == one);

@@ -126,13 +126,12 @@ TEST_CASE("removal keeps later edits of Docker's name servers") {
   CHECK(dns_after_removal(NameServers{"old"}, installed, std::nullopt) == std::nullopt);
 }
 
-TEST_CASE("Docker settings in UTF-16 are converted to UTF-8") {
+TEST_CASE("Docker settings in UTF-16 are rejected with the fix") {
   std::string bytes = "\xFF\xFE";
   for (const char c : std::string_view{R"({"bridge": "b0"})"}) bytes += {c, '\0'};
   const auto settings = parse_docker_settings(bytes);
-  REQUIRE(settings.has_value());
-  CHECK(settings->bridge == "b0");
-  CHECK(with_docker_dns(bytes, NameServers{"a"}) == R"({"dns": ["a"],"bridge": "b0"})");
+  REQUIRE_FALSE(settings.has_value());
+  CHECK(settings.error().contains("iconv"));
 }
 
 TEST_CASE("the docker section respects explicit settings") {

@@ -117,17 +117,27 @@ TEST_CASE("invalid DNS settings are accepted while DNS is disabled") {
 TEST_CASE("a secret file can have any line ending or byte order mark") {
   const testing::TestFolder directory;
   const std::string password = "h\xC3\xBCnter 2 ";
-  std::string utf16{"\xFF\xFE"};
-  for (const char c : std::string{"h\xFCnter 2 \r\n"}) utf16 += {c, '\0'};
-  for (const std::string& text : {password, password + "\n", password + "\r\n",
-                                  "\xEF\xBB\xBF" + password + "\r\nmore\r\n", utf16}) {
+  for (const std::string& text :
+       {password, password + "\n", password + "\r\n", "\xEF\xBB\xBF" + password + "\r\nmore\r\n"}) {
     CAPTURE(text);
     const auto secret = http::read_secret(directory.put("secret", text));
     REQUIRE(secret.has_value());
     CHECK(*secret == password);
   }
-  CHECK(*http::read_secret(directory.put("secret", "\xE9\x80\xFF\n")) == "\xE9\x80\xFF");
   CHECK_FALSE(http::read_secret(directory.put("secret", "\r\n")).has_value());
+}
+
+TEST_CASE("a configuration or secret file that is not UTF-8 is rejected with the fix") {
+  const testing::TestFolder directory;
+  for (const std::string& text :
+       {std::string{"\xFF\xFE#\0", 4}, std::string{"#\0", 2}, std::string{"# h\xFCnter"}}) {
+    CAPTURE(text);
+    CHECK(error_of(text).starts_with("m.toml: line 1 is not UTF-8"));
+    const auto secret = http::read_secret(directory.put("secret", text));
+    REQUIRE_FALSE(secret.has_value());
+    CHECK(secret.error().contains("iconv"));
+  }
+  CHECK(error_of("\xEF\xBB\xBF\r\n[mesos]\r\n\r\nmasters = \"http://a:1\"\r\n") == "(accepted)");
 }
 
 TEST_CASE("the error for a world-readable secret includes the complete fix") {

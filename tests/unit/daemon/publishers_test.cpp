@@ -87,6 +87,9 @@ TEST_CASE("a key file is read however an editor has saved it") {
   std::ofstream{file} << "\xEF\xBB\xBF# ours\r\n\r\n" << std::string(64, '1') << "\r\n";
   CHECK(read_key_file(file, "gossip.key_file", 1) ==
         std::vector{*gossip::parse_key(std::string(64, '1'))});
+  std::ofstream{file} << "\xFF\xFE" << std::string(64, '1');
+  CHECK_THROWS_WITH_AS(read_key_file(file, "gossip.key_file", 1), doctest::Contains("iconv"),
+                       ConfigError);
 }
 
 TEST_CASE("a key that is not listed, is no secret or is none is said by name") {

@@ -33,26 +33,14 @@ Notices notice_paths(const AppFile& file) {
   return paths;
 }
 
-std::string utf16(std::string_view ascii, bool big_endian) {
-  std::string out;
-  for (const char c : ascii) {
-    if (big_endian) out += '\0';
-    out += c;
-    if (!big_endian) out += '\0';
-  }
-  return out;
-}
-
 }  // namespace
 
-TEST_CASE("an app file may have a byte order mark, CR LF line endings or UTF-16 encoding") {
+TEST_CASE("an app file may have a byte order mark, CR LF line endings or blank lines") {
   const std::string clean = "{\"id\": \"/a\",\n \"cmd\": \"x\"}\n";
   const std::vector<App> expected = read(clean).apps;
   CHECK(read("\xEF\xBB\xBF" + clean).apps == expected);
   CHECK(read("{\"id\": \"/a\",\r\n \"cmd\": \"x\"}\r\n").apps == expected);
-  CHECK(read("\xFF\xFE" + utf16(clean, false)).apps == expected);
-  CHECK(read("\xFE\xFF" + utf16(clean, true)).apps == expected);
-  CHECK(read(utf16(clean, false)).apps == expected);
+  CHECK(read("\r\n\r\n" + clean + "\r\n").apps == expected);
 }
 
 TEST_CASE("null and empty fields are treated as absent") {

@@ -84,7 +84,7 @@ TEST_CASE("what is wrong in an app definition is named with its place") {
       {"a deployment", R"([{"id":"5b","affectedApps":["/a"]}])", "/0"},
       {"a job", R"({"id":"/j","run":{"cmd":"x"}})", "/"},
       {"Marathon's refusal", R"({"message":"App '/a' does not exist"})", "/message"},
-      {"a code page", "{\"id\":\"/a\",\n\"cmd\":\"Caf\xE9\"}", "line 2, column 11"},
+      {"a code page", "{\"id\":\"/a\",\n\"cmd\":\"Caf\xE9\"}", "encoding"},
       {"in a group", R"({"id":"/g","apps":[{"id":"a","cmd":"x","cpus":-1}]})", "/apps/0/cpus"},
   };
   std::string errors;

@@ -72,6 +72,7 @@ std::vector<InvalidInput> invalid_files() {
       {"{\n\"masters\": [\"a:1\"],\n\"TTL\": \"60\"}", "c.json:3: TTL: "},
       {"{\"masters\": [\"a:1\"],\n\n\"dnson\": \"true\"}", "c.json:3: DnsOn: "},
       {"{\"masters\": [\"a:1\"],\n\"resolvers\": [\"x\"]}", "c.json:2: Resolvers: "},
+      {"{\n\"email\": \"J\xFCrgen\"}", "c.json: line 2 "},
   };
 }
 
@@ -318,21 +319,13 @@ TEST_CASE("a configuration is read however an editor has saved it") {
     }
     return out;
   };
-  std::string little{"\xFF\xFE"};
-  std::string big;
-  for (const char c : plain) {
-    little += {c, '\0'};
-    big += {'\0', c};
-  }
   const std::vector<std::pair<std::string, std::string>> rows{
       {"a byte-order mark", "\xEF\xBB\xBF" + plain},
-      {"UTF-16 with a mark", little},
-      {"UTF-16 without", big},
+      {"blank lines", with("\n", "\n\n")},
       {"line ends of Windows", with("\n", "\r\n")},
       {"old line ends of the Mac", with("\n", "\r")},
       {"keys in capitals", with("masters", "MASTERS")},
       {"a comment and a last comma", "// ours\n" + with("\"corp\"", "\"corp\", /* */")},
-      {"Latin-1 in what nobody reads", with("{", "{\"email\": \"J\xFCrgen\",")},
   };
   for (const auto& [what, text] : rows) {
     CAPTURE(what);
