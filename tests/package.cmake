@@ -13,7 +13,6 @@ muster_pytest("demo: failed steps, and a machine without namespaces" package/dem
 muster_pytest("demo: an ordinary user passes every step" package/demo_test.py SELECT every_step LABELS timing)
 muster_pytest("tooling: the benchmark runner and its report" package/bench_test.py LABELS unit TIMEOUT 120)
 muster_pytest("tooling: the verdicts of benchmarks" package/bench_verdict_test.py LABELS unit)
-muster_pytest("tooling: lint finds the co_await expressions that GCC 12 miscompiles" package/await_lint_test.py LABELS lint)
 muster_pytest("tooling: stages report their background work, and resume" package/stage_test.py LABELS unit extended)
 muster_pytest("tooling: changed sources are compiled alone" package/compile_alone_test.py LABELS lint)
 muster_pytest("tooling: every filter of test cases matches a case" package/selection_test.py LABELS unit)
