@@ -1,4 +1,4 @@
-# Debian 13's hardening flags for the compiler (dpkg-buildflags), which Debian 12's GCC also supports. deploy/archives
+# Debian 13's hardening flags for the compiler (dpkg-buildflags). deploy/archives
 # includes this file in the libraries that it builds for the static packages.
 add_compile_options(-fstack-protector-strong -fstack-clash-protection -Wformat -Werror=format-security)
 if(NOT CMAKE_CXX_FLAGS MATCHES "_FORTIFY_SOURCE")  # a distribution may ask for a higher level

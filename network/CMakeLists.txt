@@ -22,7 +22,7 @@ find_library(MUSTER_JSON_ARCHIVE libboost_json.a)
 if(MUSTER_SANITIZE OR MUSTER_PORTABLE OR NOT MUSTER_JSON_ARCHIVE)
   target_link_libraries(muster-cni PRIVATE muster::network::io)
 else()
-  set_target_properties(muster-cni PROPERTIES MUSTER_STATIC ON)
+  set_target_properties(muster-cni PROPERTIES MUSTER_STATIC ON SKIP_BUILD_RPATH ON INSTALL_RPATH "")  # a search path crashes it
   target_link_options(muster-cni PRIVATE -Wl,--gc-sections)
   foreach(part network_io network_core base_netlink base_system base)  # as files, which bring no shared libraries along
     target_link_libraries(muster-cni PRIVATE $<TARGET_FILE:muster_${part}>)

@@ -33,6 +33,11 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: deploy/toolchain /usr/local
       - name: Compare the tag with the version
         run: |
           grep -qF "project(muster VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt ||

@@ -42,6 +42,14 @@ jobs:
         with:
           fetch-depth: 0  # the upgrade tests build the last release
           persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: deploy/toolchain /usr/local
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - uses: actions/cache@v4
         with:
           path: ${{ env.CCACHE_DIR }}

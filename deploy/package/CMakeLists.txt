@@ -53,6 +53,14 @@ add_custom_target(muster_manuals ALL DEPENDS ${gzipped})
 
 # The component `server` excludes muster-dev and the libraries.
 install(TARGETS muster DESTINATION bin COMPONENT server)
+if(MUSTER_PRIVATE_LIBSTDCXX)
+  set(runtime ${CMAKE_CURRENT_BINARY_DIR}/libstdc++.so.6)
+  add_custom_command(OUTPUT ${runtime} COMMAND ${CMAKE_STRIP} --strip-unneeded -o ${runtime} ${MUSTER_PRIVATE_LIBSTDCXX}
+    DEPENDS ${MUSTER_PRIVATE_LIBSTDCXX} VERBATIM)
+  add_custom_target(muster_runtime DEPENDS ${runtime})
+  add_dependencies(muster muster_runtime)
+  install(FILES ${runtime} DESTINATION lib/muster COMPONENT server)
+endif()
 install(PROGRAMS muster-restart-delay DESTINATION libexec COMPONENT server)
 install(TARGETS muster-netns DESTINATION libexec COMPONENT server)
 install(FILES muster.service muster-netns.service muster-netns.socket DESTINATION lib/systemd/system COMPONENT server)

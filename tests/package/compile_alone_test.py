@@ -6,7 +6,7 @@ import pytest
 
 from testkit import SOURCE, run
 
-CMAKE = """cmake_minimum_required(VERSION 3.25)
+CMAKE = """cmake_minimum_required(VERSION 4.4)
 project(sample CXX)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 file(GLOB sources *.cpp)

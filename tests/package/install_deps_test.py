@@ -127,12 +127,12 @@ def test_system_with_old_libraries_gets_their_names_and_nothing_is_installed(sys
     assert all(text in done.stderr for text in ("Linux Mint 22", "libboost1.81-dev", "sudo MUSTER_SKIP_INSTALL=1")), done.stderr
 
 
-@pytest.mark.parametrize(("conflicting", "status"), [("mold", 0), ("cmake", 1)])
+@pytest.mark.parametrize(("conflicting", "status"), [("mold", 0), ("ninja-build", 1)])
 def test_only_a_required_package_fails_the_installation(system, conflicting, status):
     system.offer("1.81")
     system.write("conflicting", [conflicting])
     done = system.run(DEBIAN_12)
-    assert (done.returncode, "g++" in system.installed()) == (status, status == 0) and f"{conflicting} conflicts" in done.stderr
+    assert (done.returncode, "binutils" in system.installed()) == (status, status == 0) and f"{conflicting} conflicts" in done.stderr
 
 
 @pytest.mark.parametrize(("boost_versions", "status"), [(["1.81"], 0), ([], 1)])
@@ -165,7 +165,7 @@ def test_system_without_apt_gets_the_upstream_names_and_can_skip_the_installatio
     done = system.run("ID=fedora\n")
     message = " ".join(done.stderr.split())
     assert done.returncode == 1 and len(done.stderr.splitlines()) < 10
-    assert all(text in message for text in ("Boost 1.81", "GCC 12", "nftables 1.0.6", "sudo MUSTER_SKIP_INSTALL=1")), message
+    assert all(text in message for text in ("Boost 1.81", "OpenSSL 3.0", "nftables 1.0.6", "sudo MUSTER_SKIP_INSTALL=1")), message
     assert system.run("ID=fedora\n", MUSTER_SKIP_INSTALL="1").returncode == 0
 
 

@@ -138,7 +138,7 @@ def sbom():
     stems = {re.match(r"(lib[a-z]+)", library)[1] for library in needed if library.startswith("lib")} - {"libstdc", "libm", "libresolv", "libgcc", "libasan", "libubsan", "libtsan"}
     missing = [stem for stem in stems if stem not in names and stem.replace("lib", "lib", 1) + "6" not in names]
     check("sbom: has every library that is loaded", not [s for s in missing if s not in ("libcrypto", "libcares", "libz")], missing)
-    check("sbom: every part has a version and a purl", all(c["version"] and c["purl"].startswith("pkg:deb/debian/") for c in parts.values()))
+    check("sbom: every part has a version and a purl", all(c["version"] and c["purl"].startswith(("pkg:deb/debian/", "pkg:generic/gcc@")) for c in parts.values()))
     check("sbom: the same again", run(str(SOURCE / "deploy/sbom"), MUSTER).stdout == done.stdout)
 
 

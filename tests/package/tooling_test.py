@@ -30,7 +30,7 @@ class Build(unittest.TestCase):
     """Runs tools/build on a one-file project that uses muster's presets and compiler settings."""
 
     CMAKE_LISTS = """
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 find_program(CMAKE_CXX_COMPILER NAMES clang++-22 c++)
 project(sample CXX)
 include(cmake/MusterModule.cmake)

@@ -9,7 +9,7 @@ import pytest
 from testkit import SOURCE, run
 from testkit.releases import RELEASES
 
-CMAKE_LISTS = """cmake_minimum_required(VERSION 3.25)
+CMAKE_LISTS = """cmake_minimum_required(VERSION 4.4)
 project(sample NONE)
 add_custom_target(muster COMMAND cp ${PROJECT_SOURCE_DIR}/text muster VERBATIM)
 add_custom_target(muster-cni COMMAND touch muster-cni)
