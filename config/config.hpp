@@ -121,7 +121,9 @@ struct Config {
     http::Access agent_access;              // the `agent_*` keys
     bool has_masters() const { return !masters.empty() || zookeeper.has_value(); }
   };
-  using Marathon = muster::marathon::ClientOptions;  // unused if `urls` is empty
+  struct Marathon : muster::marathon::ClientOptions {
+    bool discovers = true;  // `urls` is not set, not even to an empty list
+  };
   struct Dns : muster::dns::ServerOptions {
     bool enabled = true;
     bool use_system_upstreams = true;   // `upstreams` is not set

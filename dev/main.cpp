@@ -126,7 +126,9 @@ class CommandLine {
         ->type_name("SOURCE")
         ->check(CLI::IsMember({"master", "agent"}))
         ->capture_default_str();
-    app_.add_flag("--marathon", run_.marathon, "Connect every daemon to the emulated Marathon");
+    app_.add_flag("--marathon", run_.marathon, "Set marathon.urls on every daemon");
+    app_.add_flag("--no-webui-url", run_.no_webui_url,
+                  "Hide Marathon's URL, so that the daemons cannot discover it");
     app_.add_flag("--edge", run_.edge, "Run the ingress on node 1, for the group \"external\"");
     app_.add_option("--marathon-credentials", run_.marathon_credentials,
                     "Require these credentials for requests to Marathon")

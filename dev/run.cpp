@@ -76,6 +76,7 @@ void run_named_cluster(const std::string& name, const RunOptions& options) {
   cluster.source = options.source;
   if (options.edge) cluster.haproxy = find_haproxy();
   cluster.marathon = options.marathon;
+  cluster.has_webui_url = !options.no_webui_url;
   cluster.marathon_credentials = options.marathon_credentials;
   if (!options.marathon_credentials.empty() &&
       options.marathon_credentials.find(':') == std::string::npos) {

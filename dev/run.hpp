@@ -16,6 +16,7 @@ struct RunOptions {
   std::string source = "master";
   bool edge = false;
   bool marathon = false;
+  bool no_webui_url = false;
   std::string marathon_credentials;
   bool no_task_killing = false;
   bool slow_acknowledgements = false;

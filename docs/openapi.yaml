@@ -1203,7 +1203,7 @@ components:
           description: True if any node is configured to query Marathon.
           type: boolean
         answered:
-          description: True if one of those nodes can reach Marathon.
+          description: True if the querying node can reach Marathon.
           type: boolean
         asks:
           description: True if this node currently queries Marathon.
@@ -1237,7 +1237,7 @@ components:
                 description: Why Marathon is polled instead of followed through its event stream, or empty.
                 type: string
         servers:
-          description: One entry for each of this node's `marathon.urls`.
+          description: One entry for each of this node's `marathon.urls`, or for each Marathon that it has discovered.
           type: array
           items:
             type: object

@@ -49,9 +49,9 @@ std::string describe_marathon(const api::MarathonFramework& marathon) {
 }
 
 std::string marathon_line(const api::MarathonStatus& status) {
-  if (!status.wanted) return {};
+  if (!status.wanted && status.marathons.empty() && status.servers.empty()) return {};
   std::string line = join(status.marathons, "; ", describe_marathon);
-  if (line.empty()) line = "no response from any Marathon yet";
+  if (line.empty()) line = status.wanted ? "no response from any Marathon yet" : "not connected";
   for (const auto& server : status.servers) line = with_error(line, server.last_error);
   return line;
 }

@@ -317,6 +317,25 @@ Checks::Changes Checks::observe(const MarathonUpdate& update, TimePoint now) {
   return changes;
 }
 
+Checks::Changes Checks::withdraw(const FrameworkId& framework) {
+  Changes changes;
+  const auto entry = marathons_.find(framework);
+  if (entry == marathons_.end()) return changes;
+  if (!entry->second.own && !self_.empty()) {
+    pending_writes_.take.push_back(marathon_shard(framework));
+  }
+  // These go first, so that no node concludes that Marathon has deleted the apps.
+  write_deletion(*entry, watcher_key());
+  write_deletion(*entry, connection_key());
+  MarathonUpdate empty;
+  empty.snapshot = true;
+  put_tasks(*entry, empty, changes);
+  put_apps(*entry, empty);
+  put_app_statuses(*entry, empty);
+  marathons_.erase(entry);
+  return changes;
+}
+
 void Checks::put_tasks(Entry& entry, const MarathonUpdate& update, Changes& changes) {
   const auto& tasks = entry.second.tasks;
   std::set<TaskId> gone;

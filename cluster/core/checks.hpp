@@ -93,6 +93,9 @@ class Checks {
   bool is_watching() const;
   /// Applies an update from the local client. The first update of each Marathon must be a snapshot.
   Changes observe(const MarathonUpdate&, TimePoint now);
+  /// Deletes all records of a Marathon, as if no node had ever queried it. Takes over its shard if
+  /// necessary.
+  Changes withdraw(const FrameworkId&);
   /// Notes that another node has taken over one of this node's shards with a higher term.
   void lost(const ShardId&, TimePoint now);
   /// Returns true once when the client must fetch a new snapshot to reclaim a lost shard.

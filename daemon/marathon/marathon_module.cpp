@@ -4,6 +4,7 @@
 #include <chrono>
 #include <set>
 #include <spdlog/spdlog.h>
+#include <thread>
 #include <utility>
 
 #include "base/io/periodic.hpp"
@@ -22,6 +23,8 @@ namespace {
 constexpr Duration kHoldCheckInterval{1'000};  // precise enough for timeouts of 10 s and more
 /// Each search for unwanted tasks scans the apps of all unreachable tasks.
 constexpr Duration kUnwantedCheckInterval{500};
+/// Lets the gossip thread replicate the last records, because its shutdown does not wait for them.
+constexpr Duration kFinalReplicationTime{1'000};
 constexpr std::size_t kMaxSavedResultsBytes = std::size_t{256} << 20;
 
 std::int64_t current_unix_time() {
@@ -39,32 +42,42 @@ const char* describe_wait(const std::string& cause) {
 
 }  // namespace
 
-MarathonModule::MarathonModule(Runtime& runtime, ClusterState& state, GossipModule& gossip)
+MarathonModule::MarathonModule(Runtime& runtime, ClusterState& state, GossipModule& gossip,
+                               const mesos::Observer* observer)
     : runtime_{runtime}, state_{state}, gossip_{gossip} {
   gossip.attach(cluster::ShardKind::marathon, *this);
   status_.configured = !runtime.config.marathon.urls.empty();
   checks_.set_configured(status_.configured);
-  if (status_.configured || gossip.enabled()) restore_results();
-  if (!status_.configured) return;
+  if (status_.configured || gossip.enabled() || runtime.config.marathon.discovers) {
+    restore_results();
+  }
+  marathon::Client::Cluster cluster{
+      .known_results = [this](const FrameworkId& framework) { return checks_.known(framework); },
+      .find_framework = [this](const auto& tasks) { return find_framework(tasks); },
+      .has_task =
+          [this](const TaskKey& key) {
+            return !state_.delivered_complete() || state_.view().rows().contains(key);
+          }};
+  if (!status_.configured) {
+    discovery_ = std::make_unique<MarathonDiscovery>(
+        MarathonDiscovery::Context{runtime, state, observer, checks_,
+                                   [this](auto changes) { deliver(std::move(changes)); }},
+        std::move(cluster));
+    return;
+  }
   access_ = std::make_unique<MarathonAccessCheck>(runtime);
   client_ = std::make_unique<marathon::Client>(
       runtime.control(), runtime.workers, config::marathon_options(runtime.config.marathon),
       runtime.registry,
       [this](const MarathonUpdate& update) { deliver(checks_.observe(update, Clock::now())); },
-      marathon::Client::Cluster{
-          .known_results =
-              [this](const FrameworkId& framework) { return checks_.known(framework); },
-          .find_framework = [this](const auto& tasks) { return find_framework(tasks); },
-          .has_task =
-              [this](const TaskKey& key) {
-                return !state_.delivered_complete() || state_.view().rows().contains(key);
-              }});
+      std::move(cluster));
   if (gossip.enabled()) return;  // update() activates the client
   checks_.elect(true);
   client_->set_active(true);
 }
 
 void MarathonModule::start(TaskGroup& tasks) {
+  tasks_ = &tasks;
   if (client_ == nullptr) return;
   tasks.spawn(client_->run());
   if (gossip_.signing_error().empty()) {  // otherwise this node never connects to Marathon
@@ -79,6 +92,7 @@ void MarathonModule::start(TaskGroup& tasks) {
 }
 
 void MarathonModule::poll() {
+  poll_discovery();
   clear_removed_marathons();
   save_results();
   for (const auto& [framework, marathon] : checks_.marathons()) {
@@ -89,6 +103,29 @@ void MarathonModule::poll() {
     if (is_wanted) series->Set(is_reachable(marathon) ? 1 : 0);
     if (!is_wanted && series != nullptr) reachable_.Remove(std::exchange(series, nullptr));
   }
+}
+
+void MarathonModule::poll_discovery() {
+  if (discovery_ == nullptr) return;
+  if (!gossip_.enabled()) update({});  // otherwise the gossip module calls it
+  const bool may_write = gossip_.signing_error().empty();
+  discovery_->poll({.is_publisher = may_write && !gossip_.is_follower(),
+                    .is_configured = status_.configured,
+                    .self = may_write ? gossip_.self() : NodeId{}},
+                   *tasks_);
+}
+
+/// Release 0.9.0 keeps the app definitions of a departed watcher indefinitely. During a rollback,
+/// the next publisher may run that release, so the records must leave with this node.
+void MarathonModule::stop() {
+  const gossip::MemberList members = gossip_.advertised_members();
+  const bool has_older_member = std::ranges::any_of(*members, [](const Member& member) {
+    return member.status == MemberStatus::alive &&
+           member.tag(kVersionTag).value_or("").starts_with("0.9.");
+  });
+  if (discovery_ == nullptr || !has_older_member || !discovery_->resign()) return;
+  gossip_.write(checks_.take_own());
+  std::this_thread::sleep_for(kFinalReplicationTime);
 }
 
 /// Deletes the records of each Marathon that `marathon.urls` no longer lists, because its results
@@ -268,7 +305,9 @@ MarathonStatus MarathonModule::current_status() const {
 }
 
 void MarathonModule::add_status(api::Status& status, TimePoint now) const {
-  status.marathon = marathon_status(current_status(), checks_, client_.get(), state_.view(),
+  const std::vector<marathon::Client::Server> servers =
+      client_ != nullptr ? client_->status().servers : discovery_->clients().servers();
+  status.marathon = marathon_status(current_status(), checks_, servers, state_.view(),
                                     *gossip_.advertised_members(), now);
 }
 
@@ -368,14 +407,15 @@ std::map<TaskKey, std::string> MarathonModule::health_reasons() const {
   for (const auto& [framework, marathon] : checks_.marathons()) {
     if (!marathon.results_valid) continue;
     for (const auto& [id, task] : marathon.tasks) {
-      if (task.health == Health::pending) {
-        reasons.emplace(task.key, describe_wait(task.cause));
-      } else if (task.cause.starts_with(kGracePeriodCause)) {
+      const std::optional<std::string_view> cause = marathon::failure_cause(task);
+      if (!cause) {
+        if (task.health == Health::pending) reasons.emplace(task.key, describe_wait(task.cause));
+      } else if (cause->starts_with(kGracePeriodCause)) {
         reasons.emplace(task.key, "Marathon health check is failing, still in its grace period");
-      } else if (task.health == Health::unhealthy) {
+      } else {
         const auto ago = std::max<std::int64_t>(now - task.since_seconds, 0);
         reasons.emplace(task.key, "Marathon health check failed " + std::to_string(ago) + " s ago" +
-                                      reason_suffix(task.cause));
+                                      reason_suffix(std::string{*cause}));
       }
     }
   }

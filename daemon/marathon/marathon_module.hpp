@@ -12,6 +12,7 @@
 #include "cluster/core/watch.hpp"
 #include "daemon/gossip/shard_owner.hpp"
 #include "daemon/marathon/access_check.hpp"
+#include "daemon/marathon/marathon_discovery.hpp"
 #include "daemon/marathon/marathon_status.hpp"
 #include "daemon/runtime.hpp"
 #include "daemon/scheduler.hpp"
@@ -26,9 +27,13 @@ class GossipModule;
 /// and from replicated records otherwise.
 class MarathonModule final : public Module, public Scheduler, private ShardOwner {
  public:
-  MarathonModule(Runtime& runtime, ClusterState& state, GossipModule& gossip);
+  /// `observer` is null if no masters are configured.
+  MarathonModule(Runtime& runtime, ClusterState& state, GossipModule& gossip,
+                 const mesos::Observer* observer);
 
   void start(TaskGroup& tasks) override;
+  /// Call this after the control thread has stopped, and before GossipModule::stop().
+  void stop();
   void poll() override;
   void add_status(api::Status& status, TimePoint now) const override;
   void check_health(HealthReport& report) override;
@@ -44,11 +49,11 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   std::vector<std::pair<FrameworkId, const MarathonApp*>> suspended_apps() const override;
   std::map<std::string, std::optional<std::uint32_t>> instance_counts() const override;
   std::map<std::string, std::string> explain_launches(const std::set<std::string>& apps) override {
-    return client_ == nullptr ? std::map<std::string, std::string>{}
+    return client_ == nullptr ? discovery_->clients().explain_launches(apps)
                               : client_->explain_launches(apps);
   }
   std::set<std::string> unqueued_apps() const override {
-    return client_ == nullptr ? std::set<std::string>{} : client_->unqueued_apps();
+    return client_ == nullptr ? discovery_->clients().unqueued_apps() : client_->unqueued_apps();
   }
   bool has_app_list(const FrameworkId& framework) const override;
   std::map<TaskKey, std::string> health_reasons() const override;
@@ -69,6 +74,7 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   MarathonStatus current_status() const;
   void update_status(std::span<const Member> members);
   void deliver(cluster::Checks::Changes changes);
+  void poll_discovery();
   void release_held_tasks();
   void exclude_unwanted_tasks();
   void clear_removed_marathons();
@@ -83,11 +89,13 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   cluster::TaskGate gate_;
   cluster::UnwantedTasks unwanted_;
   TimePoint next_unwanted_check_{};
-  std::unique_ptr<marathon::Client> client_;     // null without a [marathon] section
-  std::unique_ptr<MarathonAccessCheck> access_;  // likewise
-  std::unique_ptr<cluster::Watch> election_;     // null without gossip or without a client
-  MarathonStatus status_;                        // without the local client's part
-  std::filesystem::path saved_results_;          // empty without a state directory
+  std::unique_ptr<marathon::Client> client_;      // null without `marathon.urls`
+  std::unique_ptr<MarathonAccessCheck> access_;   // likewise
+  std::unique_ptr<MarathonDiscovery> discovery_;  // null with `marathon.urls`
+  std::unique_ptr<cluster::Watch> election_;      // null without gossip or without a client
+  MarathonStatus status_;                         // without the local client's part
+  std::filesystem::path saved_results_;           // empty without a state directory
+  TaskGroup* tasks_ = nullptr;                    // set by start()
   BackgroundJob save_job_{runtime_.control()};
   metrics::GaugeFamily& reachable_ =
       metrics::gauge_family(runtime_.registry, "muster_marathon_reachable",

@@ -4,13 +4,14 @@
 
 #include "base/text.hpp"
 #include "daemon/http/responses.hpp"
+#include "marathon/core/discovery.hpp"
 
 namespace muster::daemon {
 namespace {
 
-std::vector<api::MarathonServer> describe_servers(const marathon::Client* client, TimePoint now) {
-  if (client == nullptr) return {};
-  return convert_all(client->status().servers, [now](const auto& server) {
+std::vector<api::MarathonServer> describe_servers(
+    const std::vector<marathon::Client::Server>& servers, TimePoint now) {
+  return convert_all(servers, [now](const auto& server) {
     return api::MarathonServer{.url = server.url,
                                .framework_id = server.framework.str(),
                                .version = server.version,
@@ -43,14 +44,16 @@ bool is_in_use(const cluster::Checks::Marathon& marathon) {
 }
 
 api::MarathonStatus marathon_status(const MarathonStatus& status, const cluster::Checks& checks,
-                                    const marathon::Client* client, const cluster::Table& view,
-                                    const std::vector<Member>& members, TimePoint now) {
+                                    const std::vector<marathon::Client::Server>& servers,
+                                    const cluster::Table& view, const std::vector<Member>& members,
+                                    TimePoint now) {
   std::vector<api::MarathonFramework> marathons;
   for (const auto& [id, marathon] : checks.marathons()) {
     if (!marathon.results_valid) continue;
     const auto framework = view.frameworks().get(id);
-    const auto unhealthy = std::ranges::count_if(
-        marathon.tasks, [](const auto& task) { return task.second.health == Health::unhealthy; });
+    const auto unhealthy = std::ranges::count_if(marathon.tasks, [](const auto& task) {
+      return marathon::failure_cause(task.second).has_value();
+    });
     const auto checked = std::ranges::count_if(
         marathon.tasks, [](const auto& task) { return task.second.health != Health::unchecked; });
     const std::string polling_reason =
@@ -64,10 +67,11 @@ api::MarathonStatus marathon_status(const MarathonStatus& status, const cluster:
                          .polling_reason = polling_reason});
   }
   return {.wanted = status.configured,
-          .answered = status.reachable,
-          .asks = client != nullptr && checks.is_watching(),
+          .answered =
+              status.reachable || std::ranges::any_of(servers, &marathon::Client::Server::answers),
+          .asks = !servers.empty() && checks.is_watching(),
           .marathons = std::move(marathons),
-          .servers = describe_servers(client, now),
+          .servers = describe_servers(servers, now),
           .nodes_without = status.outdated_nodes};
 }
 

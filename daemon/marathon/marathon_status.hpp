@@ -13,7 +13,7 @@
 namespace muster::daemon {
 
 struct MarathonStatus {
-  bool configured = false;                       // some node has a [marathon] section
+  bool configured = false;                       // some node has `marathon.urls`
   bool reachable = false;                        // such a node can reach a Marathon
   std::string error = {};                        // of this node's client
   std::vector<std::string> unreachable = {};     // the framework names of unreachable Marathons
@@ -26,10 +26,11 @@ bool is_reachable(const cluster::Checks::Marathon& marathon);
 /// Returns false for a Marathon without apps or results, whose outage affects nothing.
 bool is_in_use(const cluster::Checks::Marathon& marathon);
 
-/// `client` is null if this node has no [marathon] section.
+/// `servers` are this node's configured or discovered servers.
 api::MarathonStatus marathon_status(const MarathonStatus& status, const cluster::Checks& checks,
-                                    const marathon::Client* client, const cluster::Table& view,
-                                    const std::vector<Member>& members, TimePoint now);
+                                    const std::vector<marathon::Client::Server>& servers,
+                                    const cluster::Table& view, const std::vector<Member>& members,
+                                    TimePoint now);
 
 void check_marathon(const MarathonStatus& status, HealthReport& report);
 

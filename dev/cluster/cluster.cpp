@@ -691,7 +691,12 @@ void Cluster::start_marathon() {
                               .framework_id = master_->framework_id(),
                               .credentials = options_.marathon_credentials,
                               .stand_ins = options_.stand_ins,
-                              .follow_orders = [this] { launcher_->follow_orders(); }});
+                              .follow_orders = [this] { launcher_->follow_orders(); },
+                              .register_url =
+                                  [this](const std::string& url) {
+                                    if (options_.has_webui_url) master_->set_webui_url(url);
+                                    publish();
+                                  }});
   marathon_server_->start();
 }
 

@@ -22,6 +22,7 @@ struct ClusterOptions {
   std::string source = "master";     // who tells the daemons what runs: "master" or "agent"
   std::string haproxy;               // the program for the ingress; empty: no ingress
   bool marathon = false;             // the daemons follow it
+  bool has_webui_url = true;         // it registers its URL with the master
   std::string marathon_credentials;  // "user:password" that it asks for
   std::string extra_config;          // TOML, laid over every node's configuration
   std::string path;                  // PATH of tasks and of `exec`

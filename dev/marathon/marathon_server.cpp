@@ -81,6 +81,7 @@ MarathonServer::MarathonServer(Context context)
 
 void MarathonServer::start() {
   listen();
+  context_.register_url("http://" + identity_.leader);
   tasks_.spawn(every(
       kPollInterval, [this] { poll(); }, FirstRun::immediately));
 }
@@ -254,6 +255,7 @@ void MarathonServer::recover() {
   for (const auto& http : http_) http->freeze(false);
   identity_.leader = context_.addresses[leader_] + ":" + std::to_string(kMarathonPort);
   listen();
+  context_.register_url("http://" + identity_.leader);
 }
 
 asio::awaitable<void> MarathonServer::recover_after(double seconds, std::uint64_t term) {

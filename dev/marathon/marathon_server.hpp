@@ -32,6 +32,7 @@ class MarathonServer {
     std::string credentials;              // "user:password"; empty disables authentication
     bool stand_ins;                       // stand-in servers replace the commands of deployed apps
     std::function<void()> follow_orders;  // called when Marathon may have new orders
+    std::function<void(const std::string&)> register_url;  // receives the URL of each new leader
   };
 
   explicit MarathonServer(Context context);

@@ -81,7 +81,7 @@ void framework(JsonWriter& out, const Master& master) {
   v0_resources(out, "offered_resources", {}, {});
   names(out, "capabilities",
         {"PARTITION_AWARE", "TASK_KILLING_STATE", "REGION_AWARE", "MULTI_ROLE"});
-  out.text("hostname", "").text("webui_url", "http://marathon.mesos:8080");
+  out.text("hostname", "").text("webui_url", record.webui_url);
   out.boolean("active", record.active).boolean("connected", record.active);
   out.boolean("recovered", record.recovered).text("user", "root");
   out.number("failover_timeout", 604800).boolean("checkpoint", true);

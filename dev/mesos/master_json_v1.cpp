@@ -81,7 +81,7 @@ void framework_info(JsonWriter& out, const Master::FrameworkRecord& framework) {
   out.number("failover_timeout", 604800).boolean("checkpoint", true);
   out.begin_array("roles").text("*").end_array();
   out.text("hostname", "").text("principal", "marathon");
-  out.text("webui_url", "http://marathon.mesos:8080").begin_array("capabilities");
+  out.text("webui_url", framework.webui_url).begin_array("capabilities");
   for (const std::string_view name : kFrameworkCapabilities) {
     out.begin_object().text("type", name).end_object();
   }

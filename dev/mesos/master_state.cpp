@@ -151,6 +151,12 @@ void Master::subscribe_framework(WallTime now) {
                               : event_framework_added(framework_));
 }
 
+void Master::set_webui_url(const std::string& url) {
+  if (framework_.webui_url == url) return;
+  framework_.webui_url = url;
+  if (framework_.active && speaks()) events_.push_back(event_framework_updated(framework_));
+}
+
 void Master::remove_framework(WallTime now) {
   for (auto task = tasks_.begin(); task != tasks_.end();) {
     const auto next = std::next(task);

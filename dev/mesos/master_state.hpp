@@ -48,6 +48,7 @@ class Master {
   };
   struct FrameworkRecord {
     std::string id;
+    std::string webui_url;
     bool known = false;
     bool active = false;  // and connected: this scheduler never has one without the other
     bool recovered = false;
@@ -71,6 +72,8 @@ class Master {
   void subscribe_framework(WallTime now);
   /// Its scheduler's connection is gone: no event, and its tasks run on.
   void disconnect_framework() noexcept { framework_.active = false; }
+  /// Marathon registers the URL of its leader. A change causes FRAMEWORK_UPDATED.
+  void set_webui_url(const std::string& url);
   /// Every task is killed by the master, then FRAMEWORK_REMOVED.
   void remove_framework(WallTime now);
   void add_task(MesosTask task);

@@ -37,7 +37,7 @@ class AppReader {
  public:
   AppReader(dom::object json, Problems& problems) : json_{json}, problems_{problems} {}
 
-  std::optional<App> read() {
+  std::optional<App> read(ServicePorts ports) {
     const std::string_view id = text_of(json_, "id");
     if (id.size() < 2 || id.front() != '/') {
       problems_.add("app", "unidentified app",
@@ -47,7 +47,7 @@ class AppReader {
     app_.definition.id = id;
     app_.version = Version{time_of(json_, "version")};
     read_labels();
-    read_service_ports();
+    if (ports == ServicePorts::keep) read_service_ports();
     read_checks();
     read_instances();
     read_readiness();
@@ -266,7 +266,7 @@ class AppReader {
   std::map<std::string_view, bool> ready_;  // readiness results by task ID
 };
 
-void read_app(std::string_view json, JsonReader& reader, Apps& out) {
+void read_app(std::string_view json, ServicePorts ports, JsonReader& reader, Apps& out) {
   const auto element = reader.read(json);
   dom::object object;
   if (!element || element->get(object) != simdjson::SUCCESS) {
@@ -274,7 +274,7 @@ void read_app(std::string_view json, JsonReader& reader, Apps& out) {
                      "ignored: expected a JSON object, got " + in_quotes(json));
     return;
   }
-  if (auto app = AppReader{object, out.problems}.read()) out.list.push_back(std::move(*app));
+  if (auto app = AppReader{object, out.problems}.read(ports)) out.list.push_back(std::move(*app));
 }
 
 /// Describes an entry of the launch queue. Marathon summarizes the offers since version 1.4.
@@ -328,22 +328,24 @@ Result<Info, ParseError> parse_info(std::string_view json) {
   return out;
 }
 
-Result<Apps, ParseError> parse_apps(std::string_view json) {
+Result<Apps, ParseError> parse_apps(std::string_view json, ServicePorts ports) {
   const auto all = member(json, "apps");
   if (!all) return all.error();
   Apps out;
   JsonReader reader;
   JsonScan scan{*all};
-  if (!scan.array([&] { read_app(scan.skip(), reader, out); })) return ParseError::unexpected_shape;
+  if (!scan.array([&] { read_app(scan.skip(), ports, reader, out); })) {
+    return ParseError::unexpected_shape;
+  }
   return out;
 }
 
-Result<Apps, ParseError> parse_app(std::string_view json) {
+Result<Apps, ParseError> parse_app(std::string_view json, ServicePorts ports) {
   const auto one = member(json, "app");
   if (!one) return one.error();
   Apps out;
   JsonReader reader;
-  read_app(*one, reader, out);
+  read_app(*one, ports, reader, out);
   return out;
 }
 

@@ -7,6 +7,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include <boost/asio/any_io_executor.hpp>
@@ -26,10 +27,17 @@ class Registry;
 
 namespace muster::marathon {
 
+/// Ends each error of a discovered Marathon.
+inline constexpr std::string_view kDiscoveryAdvice =
+    "; to use its health checks, set marathon.urls";
+
 struct ClientOptions {
   /// Servers of one or more Marathons, in any order. They are grouped by framework ID.
   std::vector<http::Url> urls;
   http::Access access{};
+  /// Set if the only URL is this framework's `webui_url`. The client then distrusts the server: it
+  /// requires that framework ID, follows no redirect, quotes no response and drops service ports.
+  FrameworkId discovered_framework{};
   std::uint64_t seed = 1;  // for jitter
 
   // Not configurable; tests shorten these durations.
@@ -49,6 +57,7 @@ struct ClientOptions {
   Duration backoff_max{3'000};
   Duration denied_min{5'000};  // longer backoff, to avoid account lockouts
   Duration denied_max{60'000};
+  Duration discovery_retry{60'000};  // for a discovered server that denies access or has no results
   std::size_t max_response_bytes = std::size_t{256} << 20;
 };
 
@@ -74,6 +83,11 @@ class Client {
     std::function<FrameworkId(const std::vector<TaskId>&)> find_framework;
     /// Returns false if Mesos has ended the task.
     std::function<bool(const TaskKey&)> has_task;
+    // Only the client of a discovered Marathon calls the following functions.
+    /// Returns true while results of this Marathon are in effect.
+    std::function<bool(const FrameworkId&)> has_results = {};
+    /// Returns true if the leading Mesos master runs on this host.
+    std::function<bool()> is_master_local = {};
   };
 
   Client(boost::asio::any_io_executor control, boost::asio::thread_pool& workers,
@@ -106,6 +120,7 @@ class Client {
     std::string last_error;  // one sentence, or empty
     bool answers = false;    // the last request succeeded
     TimePoint last_answer{};
+    TimePoint last_contact{};   // when the results were last known to be current
     std::uint64_t apps = 0;     // 0 unless this server is followed
     std::uint64_t checked = 0;  // tasks with a result; likewise
   };

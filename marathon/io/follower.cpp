@@ -8,6 +8,7 @@
 #include "base/io/http/redirect.hpp"
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
+#include "marathon/core/discovery.hpp"
 #include "marathon/core/documents.hpp"
 #include "marathon/core/sse.hpp"
 
@@ -33,8 +34,8 @@ struct ParsedApps {
 };
 
 ParsedApps apply_response(HealthTracker& tracker, const std::string& app, std::string_view body,
-                          bool interrupted) {
-  auto apps = app.empty() ? parse_apps(body) : parse_app(body);
+                          bool interrupted, ServicePorts ports) {
+  auto apps = app.empty() ? parse_apps(body, ports) : parse_app(body, ports);
   if (!apps) return {.error = "the response is " + std::string{to_string(apps.error())}};
   ParsedApps out{.problems = std::move(apps->problems)};
   if (app.empty()) {
@@ -98,6 +99,12 @@ Result<http::Url, std::string> redirected_stream(const http::Url& from, std::str
   return url;
 }
 
+/// The operator of a discovered Marathon has not seen its keys yet, so TLS errors name them.
+http::Advice advice_for(const ClientOptions& options) {
+  if (options.discovered_framework.empty()) return {};
+  return {.key_prefix = "marathon.", .match_name = "use a host name from the certificate"};
+}
+
 /// Task IDs to look up in Mesos. One suffices, but Mesos may not have reported all of them.
 constexpr std::size_t kMaxSampledTasks = 100;
 
@@ -120,16 +127,14 @@ Follower::Follower(Shared& shared, std::size_t index)
     : shared_{shared},
       index_{index},
       url_{shared.options.urls[index]},
-      asker_{shared.control,
-             shared.workers,
-             shared.options.access,
-             {shared.options.connect_timeout, shared.options.response_timeout},
-             shared.metrics},
-      events_asker_{shared.control,
-                    shared.workers,
-                    shared.options.access,
-                    {shared.options.connect_timeout, shared.options.response_timeout},
-                    shared.metrics},
+      asker_{
+          shared.control,        shared.workers,
+          shared.options.access, {shared.options.connect_timeout, shared.options.response_timeout},
+          shared.metrics,        advice_for(shared.options)},
+      events_asker_{
+          shared.control,        shared.workers,
+          shared.options.access, {shared.options.connect_timeout, shared.options.response_timeout},
+          shared.metrics,        advice_for(shared.options)},
       active_url_{url_},
       rng_{shared.options.seed + index},
       backoff_{shared.options.backoff_min, shared.options.backoff_max},
@@ -143,18 +148,30 @@ asio::awaitable<void> Follower::run() {
     const Outcome outcome = co_await std::move(visiting);
     co_await leave_if_cancelled();
     const bool denied = outcome.attempt == Attempt::denied;
-    if (!outcome.error.empty()) {
-      resumes_polling_ = false;
-      server().state = "waiting";
-      server().last_error = outcome.error;
-      server().answers = false;
-      shared_.metrics.count_problem(denied ? "credentials" : "marathon", outcome.error);
-      shared_.update_status();
-      shared_.handle_outages();
-    }
+    const Duration min_pause = outcome.error.empty() ? Duration{0} : handle_failure(outcome);
     if (!denied) denied_.reset();
-    co_await sleep_for((denied ? denied_ : backoff_).after(outcome.attempt, rng_));
+    const Duration backoff = (denied ? denied_ : backoff_).after(outcome.attempt, rng_);
+    co_await sleep_for(std::max(min_pause, backoff));
   }
+}
+
+/// Reports a failed session, and returns the shortest pause before the next one.
+Duration Follower::handle_failure(const Outcome& outcome) {
+  const bool denied = outcome.attempt == Attempt::denied;
+  resumes_polling_ = false;
+  server().state = "waiting";
+  server().last_error = outcome.error;
+  if (is_discovered()) server().last_error += kDiscoveryAdvice;
+  server().answers = false;
+  shared_.metrics.count_problem(denied ? "credentials" : "marathon", server().last_error);
+  shared_.update_status();
+  shared_.handle_outages();
+  if (!is_discovered()) return Duration{0};
+  // Results that are in effect must not stay stale for longer than Marathon's restart takes.
+  const FrameworkId& framework = shared_.options.discovered_framework;
+  if (!denied && shared_.cluster.has_results(framework)) return Duration{0};
+  if (shared_.marathons.contains(framework)) shared_.publish_connection(framework, {});
+  return shared_.options.discovery_retry;
 }
 
 /// Identifies the server's Marathon and follows it, unless another follower does.
@@ -281,10 +298,11 @@ asio::awaitable<Follower::Response> Follower::fetch_apps(Marathon& marathon, std
     marathon.tracker.end_deployment(std::move(id), outcome);
   }
   const bool small = answer.body.size() <= kMaxInlineResponse;
+  // Service ports would open listeners and change routes that the operator has not asked for.
+  const ServicePorts ports = is_discovered() ? ServicePorts::drop : ServicePorts::keep;
   auto work = [&tracker = marathon.tracker, app, body = std::move(answer.body),
-               interrupted = interrupted_] {
-    return apply_response(tracker, app, body, interrupted);
-  };
+               interrupted = interrupted_,
+               ports] { return apply_response(tracker, app, body, interrupted, ports); };
   ParsedApps parsed;
   if (small) {
     parsed = work();
@@ -292,8 +310,7 @@ asio::awaitable<Follower::Response> Follower::fetch_apps(Marathon& marathon, std
     auto working = on_worker<ParsedApps>(shared_.workers, std::move(work));
     parsed = co_await std::move(working);
   }
-  // Publish even if the stream has ended, because the tracker reports each change only once.
-  shared_.metrics.count(parsed.problems);
+  if (!is_discovered()) shared_.metrics.count(parsed.problems);  // they quote the response
   if (!parsed.error.empty()) {
     const std::string error = sentence(active_url_, parsed.error);
     if (app.empty()) co_return Response{.error = error};
@@ -304,6 +321,7 @@ asio::awaitable<Follower::Response> Follower::fetch_apps(Marathon& marathon, std
   if (!parsed.last_failure.empty() && shared_.launches.contains(app)) {
     shared_.launches[app].last_failure = "Marathon's last task failure: " + parsed.last_failure;
   }
+  // Publish even if the stream has ended, because the tracker reports each change only once.
   shared_.publish(parsed.update);
   co_return Response{.status = answer.status};
 }
@@ -367,6 +385,7 @@ void Follower::record_success(Marathon& marathon) {
   }
   shown.state = state;
   shown.last_error.clear();
+  shown.last_contact = Clock::now();
   shown.apps = marathon.tracker.apps();
   shown.checked = marathon.tracker.checked();
   shared_.update_status();
@@ -421,6 +440,9 @@ asio::awaitable<std::string> Follower::read_events(http::HttpSession& session,
     if (!size || *size == 0) {
       const std::string why = size ? "closed by the server" : size.error().message();
       co_return sentence(active_url_, "the event stream ended: " + why);
+    }
+    if (server().state == "following" && server().last_error.empty()) {
+      server().last_contact = Clock::now();
     }
     decoder.feed({chunk.data(), *size});
     while (const auto event = decoder.next()) {
@@ -483,9 +505,8 @@ asio::awaitable<Result<http::Asker::Answer, Follower::Response>> Follower::open_
       if (is_configured(url)) active_url_ = url;
       co_return std::move(*answer);
     }
-    if (!http::is_redirect(head.status)) {
-      std::string what =
-          co_await refusal_text(answer->session, head.status, shared_.options.connect_timeout);
+    if (!http::is_redirect(head.status) || is_discovered()) {
+      std::string what = co_await describe_refusal(answer->session, head.status);
       co_return error_response(url, head.status, std::move(what), "/v2/events");
     }
     auto next = redirected_stream(url, head.location);
@@ -518,13 +539,13 @@ asio::awaitable<Follower::Response> Follower::get(std::string target) {
     if (!broken.empty()) {
       out = Response{.error = sentence(url, broken)};
     } else if (head.status == 404) {
-      out.error = error_response(url, head.status, "404: " + in_quotes(out.body), path).error;
+      const std::string what = is_discovered() ? "404" : "404: " + in_quotes(out.body);
+      out.error = error_response(url, head.status, what, path).error;
     }
-  } else if (http::is_redirect(head.status)) {
+  } else if (http::is_redirect(head.status) && !is_discovered()) {
     out.error = sentence(url, "refused a redirect to " + in_quotes(head.location));
   } else {
-    const std::string what =
-        co_await refusal_text(answer->session, head.status, shared_.options.connect_timeout);
+    const std::string what = co_await describe_refusal(answer->session, head.status);
     out = error_response(url, head.status, what, path);
   }
   const bool denied = http::is_auth_failure(out.status);
@@ -540,6 +561,15 @@ asio::awaitable<Result<http::Asker::Answer, std::string>> Follower::send(
     auto found = co_await shared_.resolver.resolve(url.host, shared_.options.connect_timeout);
     if (!found) co_return sentence(url, "cannot resolve the host name: " + found.error().message());
     addresses = std::move(*found);
+    if (is_discovered()) {
+      const bool is_master_local = shared_.cluster.is_master_local();
+      std::erase_if(addresses, [is_master_local](const IpAddress& address) {
+        return !is_allowed_address(address, is_master_local);
+      });
+    }
+    if (addresses.empty()) {
+      co_return sentence(url, "skipped, because its address is link-local, loopback or invalid");
+    }
   }
   if (is_configured(url)) request.authorization = co_await asker.authorization();
   request.target.insert(0, url.path);
@@ -547,10 +577,21 @@ asio::awaitable<Result<http::Asker::Answer, std::string>> Follower::send(
   co_return co_await std::move(asking);
 }
 
+/// A framework can point its URL at any service, so a discovered server's response is not quoted.
+asio::awaitable<std::string> Follower::describe_refusal(http::HttpSession& session,
+                                                        unsigned status) {
+  if (is_discovered()) co_return std::to_string(status);
+  auto reading = refusal_text(session, status, shared_.options.connect_timeout);
+  co_return co_await std::move(reading);
+}
+
 /// Describes an error status.
 Follower::Response Follower::error_response(const http::Url& url, unsigned status, std::string what,
                                             const std::string& path) const {
-  if (status == 401) {
+  if (is_discovered() && http::is_auth_failure(status)) {
+    what +=
+        ": Marathon requires marathon.username and marathon.password_file, or marathon.token_file";
+  } else if (status == 401) {
     const bool has = !http::authorization(shared_.options.access).empty() ||
                      !shared_.options.access.token_file.empty();
     what = !has                 ? "401: Marathon requires credentials; set marathon.username and "
@@ -585,7 +626,7 @@ asio::awaitable<Follower::Outcome> Follower::identify() {
   auto getting = get("/v2/info");
   const Response response = co_await std::move(getting);
   // The account, or a proxy, may allow only apps and events.
-  if (response.status == 403 || response.status == 404) {
+  if (!is_discovered() && (response.status == 403 || response.status == 404)) {
     auto identifying = identify_by_tasks();
     co_return co_await std::move(identifying);
   }
@@ -597,6 +638,10 @@ asio::awaitable<Follower::Outcome> Follower::identify() {
   const auto info = parse_info(response.body);
   if (!info) {
     co_return Outcome{sentence(url_, "/v2/info is " + std::string{to_string(info.error())})};
+  }
+  if (is_discovered() && info->framework != shared_.options.discovered_framework) {
+    co_return Outcome{sentence(url_, "this server is not the Marathon of framework " +
+                                         shared_.options.discovered_framework.str())};
   }
   server().version = info->version;
   server().framework = info->framework;

@@ -106,10 +106,13 @@ class Follower {
   boost::asio::awaitable<Result<http::Asker::Answer, std::string>> send(http::Asker& asker,
                                                                         http::Url url,
                                                                         http::HttpRequest request);
+  boost::asio::awaitable<std::string> describe_refusal(http::HttpSession& session, unsigned status);
   boost::asio::awaitable<void> wait_until(TimePoint time);
 
   void schedule_refresh(const std::string& app);
   TimePoint schedule_polls(Marathon& marathon, TimePoint now);
+  Duration handle_failure(const Outcome& outcome);
+  bool is_discovered() const { return !shared_.options.discovered_framework.empty(); }
   bool is_configured(const http::Url& url) const;
   Response error_response(const http::Url& url, unsigned status, std::string what,
                           const std::string& path) const;

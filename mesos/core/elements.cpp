@@ -173,6 +173,14 @@ std::optional<Framework> ElementParser::framework(std::string_view json) {
   return framework;
 }
 
+std::string ElementParser::webui_url(std::string_view json) {
+  const auto element = impl_->parse(json);
+  dom::object object;
+  if (!element || element->get(object) != simdjson::SUCCESS) return {};
+  const std::string_view url = text_member(member_or_self(object, "framework_info"), "webui_url");
+  return url.size() <= kMaxText ? std::string{url} : std::string{};
+}
+
 std::optional<std::string> ElementParser::id(std::string_view json) {
   const auto element = impl_->parse(json);
   return element ? id_value(*element) : std::nullopt;

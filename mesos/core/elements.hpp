@@ -37,6 +37,8 @@ class ElementParser {
   std::optional<Agent> agent(std::string_view json);
   /// An entry of `frameworks`, without its tasks, or a `framework_info`.
   std::optional<Framework> framework(std::string_view json);
+  /// Returns the `webui_url` of such an entry, or an empty string if it has none.
+  std::string webui_url(std::string_view json);
   /// `{"value":"x"}` or `"x"`.
   std::optional<std::string> id(std::string_view json);
   /// A JSON string, unescaped; nothing if it is something else.

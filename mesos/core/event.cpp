@@ -70,8 +70,9 @@ void read_content(const Parts& parts, Event& event) {
       event.problems.add("event", "AGENT_REMOVED", "event ignored: agent_id is missing");
     }
   } else if (event.type == "FRAMEWORK_ADDED" || event.type == "FRAMEWORK_UPDATED") {
-    if (auto framework = elements.framework(inside(parts.content, "framework"))) {
-      event.content = FrameworkKnown{std::move(*framework)};
+    const std::string_view entry = inside(parts.content, "framework");
+    if (auto framework = elements.framework(entry)) {
+      event.content = FrameworkKnown{std::move(*framework), elements.webui_url(entry)};
     }
   } else if (event.type == "FRAMEWORK_REMOVED") {
     if (auto framework = elements.framework(inside(parts.content, "framework_info"))) {

@@ -27,6 +27,7 @@ struct AgentRemoved {
 /// FRAMEWORK_ADDED and FRAMEWORK_UPDATED.
 struct FrameworkKnown {
   Framework framework;
+  std::string webui_url = {};
 };
 struct FrameworkRemoved {
   FrameworkId id;

@@ -19,6 +19,11 @@ void read_framework(JsonScan& scan, SnapshotBuilder& builder) {
   const bool is_object = scan.object([&](std::string_view key) {
     if (key == "id" || key == "name" || key == "hostname" || key == "pid") {
       keep(key);
+    } else if (key == "webui_url") {
+      // A truncated value would invalidate the whole framework.
+      if (const std::string_view url = scan.skip(); url.size() <= kMaxFrameworkMember) {
+        own.append(own.size() > 1 ? "," : "").append(R"("webui_url":)").append(url);
+      }
     } else if (key == "tasks") {
       tasks();
     } else if (key == "completed_tasks") {

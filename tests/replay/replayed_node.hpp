@@ -37,7 +37,7 @@ class ReplayedNode {
   daemon::ClusterState state_;
   daemon::GossipModule gossip_{runtime_, state_};
   daemon::MesosModule mesos_{runtime_, state_, gossip_};
-  daemon::MarathonModule marathon_{runtime_, state_, gossip_};
+  daemon::MarathonModule marathon_{runtime_, state_, gossip_, mesos_.observer()};
   lb::VipTable vips_;
   TaskGroup tasks_{runtime_.control()};
 };

@@ -44,15 +44,18 @@ class Cluster:
     """A context manager that starts the cluster, waits until it is ready, and shows its logs after a failure.
 
     Node N has the address 10.66.0.N. `options` are for muster-dev, and `config` is TOML for every daemon.
+    The daemons know only Mesos, unless `discovery` lets them find Marathon as in production, or `options` has --marathon.
     """
 
     def __init__(self, apps: Iterable[Json] = (WEB_APP,), *, nodes: int = 3, options: Sequence[object] = (), config: str = "",
-                 build: pathlib.Path = BUILD, daemon: object = None, start_timeout: int = LIMIT) -> None:
+                 build: pathlib.Path = BUILD, daemon: object = None, start_timeout: int = LIMIT, discovery: bool = False) -> None:
         self.name = f"test{os.getpid()}x{next(_cluster_numbers)}"
         self.nodes = tuple(range(1, nodes + 1))
         self.dev_path, self.muster_path = str(build / "muster-dev"), str(build / "muster")
         self._apps, self._config, self._start_timeout = list(apps), config, start_timeout
         self._options = ["--nodes", nodes, "--muster", daemon or self.muster_path, *options]
+        if not discovery and build == BUILD:  # another build may be of a release without this option
+            self._options.append("--no-webui-url")
 
     def __enter__(self) -> "Cluster":
         require_namespaces()

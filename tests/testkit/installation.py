@@ -128,7 +128,7 @@ class Installation:
 def basic_installation(apps: list[dict[str, Any]], **options: Any) -> Iterator[Installation]:
     """Three nodes after "Install a cluster". Each start is the nodes' first."""
     require_programs("ss")
-    with Cluster(apps, **options) as cluster:
+    with Cluster(apps, discovery=True, **options) as cluster:
         installation = Installation(cluster, "basics/cluster.md")
         settings, = map(parse_settings, code_blocks(installation.page, "toml"))
         for node in cluster.nodes:

@@ -98,10 +98,10 @@ class Nodes:
     def master(self, *arguments, **options):
         return self.stack.enter_context(contextlib.closing(Master(*arguments, **options)))
 
-    def start(self, node, master, join, observer="auto", program=MUSTER, listed_first=(), mesos_options=""):
+    def start(self, node, master, join, observer="auto", program=MUSTER, listed_first=(), mesos_options="", extra=""):
         """`master` is None for a node without masters, and follows the addresses `listed_first`. `join` has node numbers or host names.
 
-        `mesos_options` has further lines for the section [mesos].
+        `mesos_options` has further lines for the section [mesos], and `extra` has further sections.
         """
         if node not in self.daemons:
             self.daemons[node] = self.stack.enter_context(Daemon(self.directory / str(node), api=f"http://127.0.0.{node}:61421"))
@@ -111,7 +111,7 @@ class Nodes:
         section = f'masters = {urls}\nobserver = "{observer}"' if master else ""
         section += f"\n{mesos_options}"
         seeds = [f"{peer}:61420" if isinstance(peer, str) else f"127.0.0.{peer}:61420" for peer in join]
-        daemon.start(CONFIG.format(node=node, mesos=section, join=seeds, key=self.key, state=daemon.state_directory, socket=f"{self.sockets}/{node}"))
+        daemon.start(CONFIG.format(node=node, mesos=section, join=seeds, key=self.key, state=daemon.state_directory, socket=f"{self.sockets}/{node}") + extra)
 
     def stop(self, node):
         self.daemons[node].stop()

@@ -95,6 +95,35 @@ TEST_CASE("the watcher's results apply on all nodes") {
   }
 }
 
+TEST_CASE("any node can withdraw a Marathon's records, and a later snapshot restores them") {
+  Pair nodes;
+  nodes.a.elect(true);
+  MarathonUpdate update = snapshot({checked("two", Health::pending)});
+  update.app_statuses = {{"/web", 1, true}};
+  update.connection = MarathonConnection{true};
+  nodes.a.observe(update, kStart);
+  nodes.replicate(nodes.a, nodes.b);
+
+  const Checks::Changes released{{key("two"), Health::unchecked}};
+  SUBCASE("the watcher") {
+    CHECK(nodes.a.withdraw(kMarathon) == released);
+    CHECK(nodes.replicate(nodes.a, nodes.b) == released);
+  }
+  SUBCASE("another node") {
+    CHECK(nodes.b.withdraw(kMarathon) == released);
+    CHECK(nodes.replicate(nodes.b, nodes.a) == released);
+    CHECK(nodes.a.take_wants_snapshot(kStart + Checks::kTakeBack));
+  }
+  for (Checks* node : {&nodes.a, &nodes.b}) {
+    CHECK(node->marathons().empty());
+    const std::vector<AppChange> apps = node->take_apps();
+    REQUIRE_FALSE(apps.empty());
+    CHECK_FALSE(apps.back().app);
+  }
+  nodes.a.observe(update, kStart);
+  CHECK(nodes.replicate(nodes.a, nodes.b) == Checks::Changes{{key("two"), Health::pending}});
+}
+
 TEST_CASE("the results of a departed watcher expire only if no node can take over") {
   Pair nodes;
   nodes.a.elect(true);

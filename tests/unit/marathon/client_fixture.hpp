@@ -83,7 +83,9 @@ class ClientFixture {
                             [this](const std::vector<TaskId>& tasks) {
                               return tasks.empty() ? FrameworkId{} : framework_in_mesos;
                             },
-                        .has_task = [this](const TaskKey&) { return mesos_has_tasks; }});
+                        .has_task = [this](const TaskKey&) { return mesos_has_tasks; },
+                        .has_results = [this](const FrameworkId&) { return !results.empty(); },
+                        .is_master_local = [] { return true; }});
     client->set_active(active);
     group.spawn(client->run());
   }

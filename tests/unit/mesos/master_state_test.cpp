@@ -257,6 +257,27 @@ TEST_CASE("a framework that is inactive or disconnected keeps its tasks") {
   CHECK(mirror.state.tasks() == 1);
 }
 
+TEST_CASE("a framework's webui_url follows its leader, and causes no observation") {
+  const auto with_url = [](const std::string& url) {
+    return R"({"framework_info":{"id":{"value":"F0"},"name":"marathon","webui_url":)" + url + "}}";
+  };
+  Mirror mirror;
+  mirror(subscribed(get_state("", kAgent, with_url(R"("http:\/\/10.0.0.1:8080")"))));
+  CHECK(mirror.state.webui_urls().at(FrameworkId{"F0"}) == "http://10.0.0.1:8080");
+  CHECK(is_empty(mirror(framework_event("FRAMEWORK_UPDATED", "framework_updated",
+                                        with_url(R"("http://10.0.0.2:8080")")))));
+  CHECK(mirror.state.webui_urls().at(FrameworkId{"F0"}) == "http://10.0.0.2:8080");
+
+  for (const std::string& url :
+       {std::string{"null"}, std::string{"7"}, '"' + std::string(100'000, 'x') + '"'}) {
+    const std::string state =
+        R"({"frameworks":[{"webui_url":)" + url + R"(,"id":"F0","name":"marathon"}]})";
+    REQUIRE(mirror.state.apply_snapshot(state, mirror.now, mirror.problems).has_value());
+    CHECK(mirror.state.frameworks() == 1);
+    CHECK(mirror.state.webui_urls().empty());
+  }
+}
+
 TEST_CASE("a framework's new name and an agent's new address reach their tasks") {
   Mirror mirror;
   mirror.subscribe(task_v1("a", "TASK_RUNNING"));

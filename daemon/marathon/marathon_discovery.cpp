@@ -1,0 +1,122 @@
+#include "daemon/marathon/marathon_discovery.hpp"
+
+#include <cstddef>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include "base/task_identity.hpp"
+#include "daemon/state/cluster_state.hpp"
+#include "host/assigned_addresses.hpp"
+
+namespace muster::daemon {
+namespace {
+
+/// All tasks of a Marathon have its form of ID, so a sample suffices. The limit bounds the cost of
+/// other frameworks with many tasks.
+constexpr std::size_t kMaxSampledTaskIds = 32;
+
+bool has_marathon_task(const cluster::Table& view, const FrameworkId& framework) {
+  auto row = view.rows().lower_bound({framework, TaskId{}});
+  for (std::size_t i = 0; i < kMaxSampledTaskIds; ++i, ++row) {
+    if (row == view.rows().end() || row->first.framework != framework) return false;
+    if (is_marathon_task(row->first.task, row->second.value->name())) return true;
+  }
+  return false;
+}
+
+}  // namespace
+
+MarathonDiscovery::MarathonDiscovery(Context context, marathon::Client::Cluster cluster)
+    : context_{std::move(context)},
+      clients_{context_.runtime.control(), context_.runtime.workers,
+               context_.runtime.config.marathon,
+               [this](const MarathonUpdate& update) {
+                 context_.deliver(context_.checks.observe(update, Clock::now()));
+               },
+               add_discovery_callbacks(std::move(cluster))} {}
+
+marathon::Client::Cluster MarathonDiscovery::add_discovery_callbacks(
+    marathon::Client::Cluster cluster) const {
+  cluster.has_results = [this](const FrameworkId& framework) {
+    const auto known = context_.checks.marathons().find(framework);
+    return known != context_.checks.marathons().end() && known->second.results_valid;
+  };
+  cluster.is_master_local = [this] { return is_master_local(); };
+  return cluster;
+}
+
+void MarathonDiscovery::poll(const Role& role, TaskGroup& tasks) {
+  const TimePoint now = Clock::now();
+  const bool follows = context_.runtime.config.marathon.discovers && role.is_publisher &&
+                       !role.is_configured && context_.observer != nullptr;
+  context_.checks.elect(follows);
+  withdraw_stale_results(role, now);
+  if (context_.checks.take_wants_snapshot(now)) {
+    for (const auto& [framework, url] : clients_.urls()) clients_.reset(framework);
+  }
+  clients_.follow(follows ? select_urls() : marathon::DiscoveredClients::Urls{}, tasks);
+}
+
+/// A Marathon stays selected after its last task has ended, because its apps may be suspended.
+marathon::DiscoveredClients::Urls MarathonDiscovery::select_urls() const {
+  const cluster::Table& view = context_.state.view();
+  const auto& marathons = context_.checks.marathons();
+  marathon::DiscoveredClients::Urls urls;
+  const auto consider = [&](const FrameworkId& framework, const std::string& url) {
+    if (view.frameworks().get(framework) == nullptr) return;
+    const auto known = marathons.find(framework);
+    const bool is_watched = known != marathons.end() && known->second.results_valid;
+    if (is_watched ||
+        (urls.size() < cluster::Checks::kMaxMarathons && has_marathon_task(view, framework))) {
+      urls.try_emplace(framework, url);
+    }
+  };
+  for (const auto& [framework, url] : context_.observer->webui_urls()) consider(framework, url);
+  // A new master lists a framework only after it or one of its agents has reregistered.
+  for (const auto& [framework, url] : clients_.urls()) consider(framework, url);
+  return urls;
+}
+
+/// The task results of a departed watcher expire on each node, but its app definitions would
+/// override the labels of new tasks indefinitely. The publisher therefore deletes them. So does the
+/// former watcher after its restart, in case the publisher runs release 0.9.0.
+void MarathonDiscovery::withdraw_stale_results(const Role& role, TimePoint now) {
+  std::vector<FrameworkId> stale;
+  for (const auto& [framework, marathon] : context_.checks.marathons()) {
+    if (marathon.own) {
+      if (expiry_.is_expired(framework, clients_.last_contact(framework), now)) {
+        stale.push_back(framework);
+      }
+      continue;
+    }
+    expiry_.forget(framework);
+    const std::string& watcher = marathon.watcher.node;
+    const bool is_responsible = role.is_publisher || watcher == role.self.str();
+    if (!marathon.results_valid && !watcher.empty() && is_responsible) stale.push_back(framework);
+  }
+  for (const FrameworkId& framework : stale) {
+    spdlog::info("Marathon: discarding the outdated results of framework {}", framework.str());
+    expiry_.forget(framework);
+    clients_.reset(framework);
+    context_.deliver(context_.checks.withdraw(framework));
+  }
+}
+
+bool MarathonDiscovery::resign() {
+  std::vector<FrameworkId> owned;
+  for (const auto& [framework, marathon] : context_.checks.marathons()) {
+    if (marathon.own) owned.push_back(framework);
+  }
+  for (const FrameworkId& framework : owned) context_.checks.withdraw(framework);
+  return !owned.empty();
+}
+
+bool MarathonDiscovery::is_master_local() const {
+  const std::optional<IpAddress> master = context_.observer->leader_address();
+  if (!master) return false;
+  if (master->is_loopback()) return true;
+  auto assigned = host::AssignedAddresses::read();
+  return assigned && assigned->interface_of(*master).has_value();
+}
+
+}  // namespace muster::daemon
