@@ -99,11 +99,11 @@ def test_upgrade_and_rollback_fail_no_request(directory, needs_password):
         marker.touch() if is_new else marker.unlink()
         cluster.run(node, "sh", "-c", "kill $(cat /run/muster-dev/daemon.pid)", check=True)
 
-        def runs_new_program():
+        def runs_installed_program():
             cluster.dev("start-agent", node, check=False)
-            return (cluster.get(node, "/v1/version")["version"] != "0.9.0") == is_new
+            return (cluster.get(node, "/v1/status")["version"] != "0.9.0") == is_new
 
-        wait_until(runs_new_program)
+        wait_until(runs_installed_program)
         assert (done := cluster.muster(node, "status", "--wait", 60)).returncode == 0, done
 
     options = ["--marathon-credentials", "admin:secret"] if needs_password else []

@@ -12,7 +12,7 @@ from testkit.certificates import self_signed
 from testkit.daemon import Daemon
 from testkit.loopback import Master, Nodes
 from testkit.skips import require_release
-from testkit.web import Handler, Server
+from testkit.web import Handler, Server, request
 
 CONFIG = """
 mesos.masters = "http://127.0.0.1:5050"
@@ -38,7 +38,7 @@ class MarathonHandler(Handler):
         elif path == "/v2/info":
             self.respond(200, {"frameworkId": marathon.framework, "version": "1.11.26", "elected": True})
         else:
-            self.respond(200, {"apps": [marathon.web_app(), {"id": "/idle", "instances": 1}]})
+            self.respond(200, {"apps": [marathon.web_app(), {"id": "/idle", "instances": 0}]})
 
 
 class Marathon(Server):
@@ -195,19 +195,19 @@ def test_publisher_shares_results_until_a_member_has_urls(stack, directory, mara
 
 @pytest.mark.parametrize("crashes", [False, True], ids=["stop", "crash"])
 def test_last_release_keeps_no_app_of_a_departed_publisher(stack, directory, master, crashes):
-    def knows_app():
-        return "/idle" in json.dumps(nodes.daemons[2].get("/v1/apps"))
+    def idle_app_status():
+        return request("http://127.0.0.2:61421/v1/diagnosis/app?app=/idle")[0]
 
     nodes = Nodes(directory, stack)
     nodes.start(1, master, [])
     wait_for_health(RESULTS, nodes.daemons[1])
     nodes.start(2, master, [1], program=require_release("0.9.0") / "muster")
     wait_for_health(RESULTS, nodes.daemons[2])
-    wait_until(knows_app)
+    wait_until(lambda: idle_app_status() == 200)
     if crashes:
         nodes.daemons[1].kill()
         nodes.start(1, master, [2], observer="no")
     else:
         nodes.stop(1)
-    wait_until(lambda: not knows_app(), "the app definitions are deleted")
+    wait_until(lambda: idle_app_status() == 404, "the app definitions are deleted")
     wait_for_health(NO_RESULTS, nodes.daemons[2])
