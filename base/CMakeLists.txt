@@ -47,9 +47,9 @@ muster_library(base::authorities
 
 muster_library(base::http
   HEADERS io/http/ask.hpp io/http/ask_metrics.hpp io/http/certificates.hpp io/http/connect.hpp io/http/redirect.hpp io/http/secret.hpp
-    io/http/failure.hpp io/http/gzip_decoder.hpp io/http/session.hpp io/http/tls_fallback.hpp io/http/url.hpp io/http/validity.hpp
+    io/http/failure.hpp io/http/gzip_decoder.hpp io/http/session.hpp io/http/tls_alias_client.hpp io/http/url.hpp io/http/validity.hpp
   SOURCES io/http/ask.cpp io/http/ask_metrics.cpp io/http/certificates.cpp io/http/connect.cpp io/http/redirect.cpp io/http/secret.cpp
-    io/http/failure.cpp io/http/gzip_decoder.cpp io/http/session.cpp io/http/tls_fallback.cpp io/http/url.cpp
+    io/http/failure.cpp io/http/gzip_decoder.cpp io/http/session.cpp io/http/tls_alias_client.cpp io/http/url.cpp
   DEPENDS muster::base::io muster::base::authorities prometheus-cpp::core Boost::url OpenSSL::SSL ZLIB::ZLIB)
 
 # The memory allocator of the daemon and the benchmarks. Sanitizers provide their own.

@@ -173,7 +173,7 @@ int main(int argc, char** argv) {
   ServerOptions options;
   options.listen = {arguments.listen};
   options.upstreams = arguments.upstreams;
-  options.ordered_upstreams = true;  // the default for the name servers of the host
+  options.ordered_upstreams = true;  // the daemon's default
   options.upstream_ca_file = arguments.upstream_ca_file;
   options.transfer_to = {*Prefix::parse("127.0.0.0/8")};  // the peers serve the same zone
   if (!arguments.cache) options.cache_octets = 0;

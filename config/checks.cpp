@@ -51,6 +51,17 @@ void check_credentials(const http::Access& access, const std::string& section,
   require_both(!access.cert_file.empty(), !access.key_file.empty(), "cert_file", "key_file");
 }
 
+/// TLS files show that the operator expects encryption, so they must not be ignored for a secret.
+void check_scheme(const http::Access& access, const std::vector<http::Url>& urls,
+                  std::string_view urls_key, std::string_view file) {
+  if (!has_secret(access) || !has_tls_files(access)) return;
+  if (urls.empty() || std::ranges::any_of(urls, &http::Url::tls)) return;
+  throw ConfigError{std::string{file} + ": " + std::string{urls_key} +
+                    ": the password or token would be sent in clear text, because http:// URLs do "
+                    "not use the TLS files; use https:// URLs, or remove ca_file, cert_file and "
+                    "key_file from the section"};
+}
+
 }  // namespace
 
 void check_listeners(const Config& config, std::string_view file) {
@@ -119,6 +130,8 @@ void check_consistency(const Config& config, std::string_view file) {
   if (config.edge.enabled && config.edge.scope.groups.empty()) {
     fail("edge.groups: expected at least one HAPROXY_GROUP value, or \"*\"");
   }
+  check_scheme(mesos.access, mesos.masters, "mesos.masters", file);
+  check_scheme(config.marathon.access, config.marathon.urls, "marathon.urls", file);
   check_upstreams(config.dns, file);
   check_vips(config, file);
   check_networks(config, file);

@@ -117,7 +117,7 @@ struct Config {
     std::string observer = "auto";          // or "yes", "no": whether it may connect to the master
     bool source_is_agent = false;           // the node polls the local Mesos agent for its tasks
     std::optional<http::Url> agent;         // empty: node.agent
-    bool agent_prefers_tls = false;         // `agent` is empty, but it has TLS files
+    bool agent_implied_tls = false;         // `agent` is empty, but has a secret and TLS files
     http::Access agent_access;              // the `agent_*` keys
     bool has_masters() const { return !masters.empty() || zookeeper.has_value(); }
   };

@@ -158,11 +158,12 @@ void read_forwarding(Section& dns, Config::Dns& out) {
   dns.choice("forward", {"hedged", "parallel", "ordered"}, forward,
              {"`\"hedged\"` queries the fastest upstream, then a second if it is slow. "
               "`\"parallel\"` queries two concurrently. `\"ordered\"` uses an upstream only if the "
-              "earlier ones fail. The host's name servers are ordered unless this key is set",
-              {},
-              true});
+              "earlier ones fail. A value applies to `upstreams` and `zones`",
+              "`\"ordered\"` for `upstreams`, `\"hedged\"` for `zones`", true});
   out.ordered_zones = forward == "ordered";
-  out.ordered_upstreams = out.ordered_zones || (out.use_system_upstreams && !dns.has("forward"));
+  out.ordered_upstreams = out.ordered_zones || !dns.has("forward");
+  // Configured upstreams may be public servers, so the default order alone does not suffice.
+  out.forwards_home_arpa = out.ordered_zones || (out.ordered_upstreams && out.use_system_upstreams);
   out.expects_upstreams = out.use_system_upstreams || !out.upstreams.empty();
   out.parallel_upstreams = forward == "parallel" ? 2 : 1;
   std::size_t megabytes = out.cache_octets >> 20;

@@ -5,9 +5,9 @@
 #include <sstream>
 
 #include "base/file_text.hpp"
+#include "base/redact.hpp"
 #include "config/section.hpp"
 #include "host/sandbox.hpp"
-#include "mesos/core/zk_url.hpp"
 
 namespace muster::config {
 namespace {
@@ -185,7 +185,7 @@ std::string text_of(const toml::node& node) {
 }
 
 void hide_passwords(toml::node& node) {
-  if (auto* text = node.as_string()) *text = mesos::without_credentials(text->get());
+  if (auto* text = node.as_string()) *text = mask_url_credentials(text->get());
   if (auto* array = node.as_array()) {
     for (toml::node& item : *array) hide_passwords(item);
   }

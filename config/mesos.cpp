@@ -8,8 +8,7 @@ namespace {
 /// Returns true if TLS files are set, and plain HTTP would expose a password or a token. Without
 /// such a secret, the files may be unused and need not fit a server that also accepts HTTP.
 bool implies_tls(const http::Access& access) {
-  const bool has_secret = !access.secret_file.empty() || !access.token_file.empty();
-  return has_secret && (!access.ca_file.empty() || !access.cert_file.empty());
+  return has_secret(access) && has_tls_files(access);
 }
 
 Verdict read_zookeeper_url(Section& mesos, const std::string& text, Config::Mesos& out) {
@@ -57,10 +56,29 @@ void read_mesos_agent(Section& mesos, Config::Mesos& out) {
       mesos, "agent_",
       {.server = "the Mesos agent", .username_note = "; master credentials are never reused"},
       out.agent_access);
-  out.agent_prefers_tls = !out.agent && implies_tls(out.agent_access);
+  out.agent_implied_tls = !out.agent && implies_tls(out.agent_access);
+}
+
+/// ZooKeeper does not list the masters' scheme, so the configuration must choose it for a secret.
+void choose_zookeeper_scheme(const Section& mesos, Config::Mesos& out) {
+  if (!out.zookeeper || mesos.has("https") || !has_secret(out.access)) return;
+  if (!has_tls_files(out.access)) {
+    mesos.refuse("masters",
+                 "a zk:// URL does not say whether the password or token is encrypted; set "
+                 "mesos.https = true, or mesos.https = false to send it in clear text");
+  }
+  out.implied_tls = true;
 }
 
 }  // namespace
+
+bool has_secret(const http::Access& access) {
+  return !access.secret_file.empty() || !access.token_file.empty();
+}
+
+bool has_tls_files(const http::Access& access) {
+  return !access.ca_file.empty() || !access.cert_file.empty();
+}
 
 void read_credentials(Section& section, const std::string& prefix, const CredentialsHelp& help,
                       http::Access& out) {
@@ -103,17 +121,16 @@ void read_mesos(Section mesos, Config::Mesos& out) {
   out.zookeeper_auth_file =
       mesos.file("zk_auth_file", File::Kind::secret,
                  {"File with `user:password` for ZooKeeper digest authentication", "none"});
-  mesos.boolean("https", out.zookeeper_https,
-                {"Connect to masters found through ZooKeeper over HTTPS, by host name. If "
-                 "this key is unset, a TLS file with a password or token selects HTTPS, unless "
-                 "a master has no TLS"});
+  mesos.boolean(
+      "https", out.zookeeper_https,
+      {"Connect to masters found through ZooKeeper over HTTPS, by host name. A password or "
+       "token requires this key, or a TLS file, which selects HTTPS"});
   read_credentials(mesos, "",
                    {.server = "the masters",
                     .token = "Token file, instead of Basic authentication. Sent as `Bearer`, or "
                              "unchanged if it starts with `token=` (DC/OS)",
                     .ca_note = ". Verification cannot be disabled"},
                    out.access);
-  out.prefers_tls = out.zookeeper && !mesos.has("https") && implies_tls(out.access);
   std::string source = "master";
   mesos.choice("source", {"master", "agent"}, source,
                {"Source of this node's tasks: `\"master\"`, or `\"agent\"` to poll the local Mesos "
@@ -121,6 +138,7 @@ void read_mesos(Section mesos, Config::Mesos& out) {
   out.source_is_agent = source == "agent";
   read_mesos_agent(mesos, out);
   mesos.finish();
+  choose_zookeeper_scheme(mesos, out);
 }
 
 }  // namespace muster::config

@@ -43,6 +43,10 @@ struct CredentialsHelp {
 /// Reads the six keys from `username` to `key_file`, each with `prefix`. Opens no file.
 void read_credentials(Section& section, const std::string& prefix, const CredentialsHelp& help,
                       http::Access& out);
+/// Returns true if a password or a token is set.
+bool has_secret(const http::Access& access);
+/// Returns true if a CA bundle or a client certificate is set.
+bool has_tls_files(const http::Access& access);
 
 /// Runs all checks that span several keys, including those below. Errors start with `file`.
 void check_consistency(const Config& config, std::string_view file);

@@ -5,8 +5,8 @@
 #include <sstream>
 
 #include "base/nearest.hpp"
+#include "base/redact.hpp"
 #include "base/text.hpp"
-#include "mesos/core/zk_url.hpp"
 
 namespace muster::config {
 namespace {
@@ -17,10 +17,10 @@ std::string in_quotes(std::string_view text) {
 
 // How a value looks to the person who wrote it.
 std::string shown(const toml::node& node) {
-  if (node.is_string()) return in_quotes(mesos::without_credentials(**node.as_string()));
+  if (node.is_string()) return in_quotes(mask_url_credentials(**node.as_string()));
   std::ostringstream out;
   node.visit([&](const auto& typed) { out << typed; });
-  return out.str();
+  return mask_url_credentials(out.str());
 }
 
 std::optional<Duration> parse_duration(std::string_view text) {

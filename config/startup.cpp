@@ -113,7 +113,7 @@ mesos::AgentPollerOptions agent_options(const Config& config) {
                        : http::Url{false, address->to_string(), *Port::from(node.agent_port())},
           .at = address,
           .access = with_secrets(config.mesos.agent_access, "mesos.agent_"),
-          .prefers_tls = config.mesos.agent_prefers_tls,
+          .implied_tls = config.mesos.agent_implied_tls,
           .host_name = own_host_name(),
           .seed = jitter_seed()};
 }

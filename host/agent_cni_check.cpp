@@ -12,7 +12,7 @@
 
 #include "base/io/http/ask.hpp"
 #include "base/io/http/redirect.hpp"
-#include "base/io/http/tls_fallback.hpp"
+#include "base/io/http/tls_alias_client.hpp"
 #include "base/io/resolver.hpp"
 #include "base/io/state_file.hpp"
 #include "base/io/worker.hpp"
@@ -131,16 +131,14 @@ asio::awaitable<AgentCniResult> query_agent_flags(std::optional<mesos::AgentPoll
   http::Asker asker{executor,        *workers,
                     options->access, {kAgentFlagsTimeout, kAgentFlagsTimeout},
                     metrics,         mesos::agent_advice()};
-  http::TlsFallback fallback{asker};
+  http::TlsAliasClient alias_client{asker};
   http::HttpRequest request;
   request.target = "/flags";
   request.authorization = http::authorization(options->access);
   const http::Url& url = options->agent;
-  auto asking =
-      options->prefers_tls
-          ? fallback.ask({{true, url.host, url.port}, url, *addresses, options->host_name},
-                         std::move(request))
-          : asker.try_ask(url, *addresses, std::move(request));
+  auto asking = options->implied_tls
+                    ? alias_client.ask({url, *addresses, options->host_name}, std::move(request))
+                    : asker.try_ask(url, *addresses, std::move(request));
   auto response = co_await std::move(asking);
   if (!response) {
     const bool is_stopped = response.error().cause == http::Failure::Cause::unreachable;

@@ -1,7 +1,7 @@
 muster_test(base_test LABEL unit THREADS
   SOURCES unit/base/app_test.cpp unit/base/bulk_test.cpp unit/base/bytes_test.cpp unit/base/endpoint_test.cpp unit/base/file_text_test.cpp
     unit/base/label_test.cpp unit/base/log_once_test.cpp unit/base/member_test.cpp
-    unit/base/nearest_test.cpp unit/base/preference_test.cpp unit/base/prefix_test.cpp unit/base/shared_string_test.cpp unit/base/shown_text_test.cpp unit/base/slab_test.cpp unit/base/snapshot_test.cpp
+    unit/base/nearest_test.cpp unit/base/preference_test.cpp unit/base/prefix_test.cpp unit/base/redact_test.cpp unit/base/shared_string_test.cpp unit/base/shown_text_test.cpp unit/base/slab_test.cpp unit/base/snapshot_test.cpp
     unit/base/task_group_test.cpp unit/base/users_test.cpp unit/base/utf8_test.cpp
     unit/base/background_job_test.cpp unit/base/system_test.cpp unit/base/text_test.cpp unit/base/worker_test.cpp
   DEPENDS muster::base::io)

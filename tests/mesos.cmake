@@ -7,7 +7,7 @@ muster_test(mesos_core_test LABEL unit PARSERS
 muster_test(mesos_io_test LABEL unit THREADS
   SOURCES unit/mesos/agent_poller_test.cpp unit/mesos/connect_test.cpp unit/mesos/observer_poll_test.cpp unit/mesos/observer_test.cpp
     unit/mesos/observer_tls_test.cpp unit/mesos/patience_test.cpp unit/mesos/resolver_test.cpp
-    unit/mesos/certificate_check_test.cpp unit/mesos/tls_fallback_test.cpp unit/mesos/zk_detector_test.cpp
+    unit/mesos/certificate_check_test.cpp unit/mesos/implied_tls_test.cpp unit/mesos/zk_detector_test.cpp
   DEPENDS muster::mesos::io)
 muster_test(mesos_recordings_test LABEL unit SOURCES unit/mesos/recordings_test.cpp DEPENDS muster::mesos::io)
 
@@ -25,6 +25,7 @@ muster_pytest("mesos: tasks from local agents reach all nodes, with or without a
 
 muster_pytest("mesos: TLS mistakes are reported" e2e/mesos/tls_test.py SELECT "not slow")
 muster_pytest("mesos: a failover with TLS works without ZooKeeper" e2e/mesos/tls_test.py SELECT slow LABELS long)
+muster_pytest("mesos: the messages of failed tasks reveal no secret" e2e/mesos/failure_message_test.py)
 muster_pytest("mesos: pods and tasks without DiscoveryInfo are served" e2e/mesos/task_forms_test.py)
 
 muster_fuzzer(zk_fuzz muster::mesos::core)

@@ -40,6 +40,8 @@ class DcosDnsImporter {
     } else {
       out_.set("upstreams", toml_array({"8.8.8.8", "4.2.2.1"}));  // dcos_dns_router.erl
     }
+    out_.line("# dcos-net treats its upstreams as equivalent, and uses the first response.");
+    out_.set("forward", toml_string("hedged"));
     out_.line("# Forward external queries for clients in the overlay and private networks.");
     out_.set("recursion_from", toml_array({"9.0.0.0/8", "198.51.100.0/24", "10.0.0.0/8",
                                            "172.16.0.0/12", "192.168.0.0/16"}));

@@ -42,7 +42,8 @@ struct MastersContext {
   bool https = false;
 };
 /// Converts the `zk` and `masters` settings of Mesos-DNS to mesos.masters and related keys.
-void import_masters(JsonSettings& in, const ImportHints& hints, const MastersContext& context,
+/// Returns true if it has written only http:// URLs.
+bool import_masters(JsonSettings& in, const ImportHints& hints, const MastersContext& context,
                     ImportDraft& out);
 
 /// Returns true for a dcos-dns.json, and false for a configuration of Mesos-DNS.

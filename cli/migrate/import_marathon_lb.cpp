@@ -204,9 +204,18 @@ void write_marathon(const OptionValues& given, ImportDraft& out) {
   out.set("urls", toml_array(urls));
   write_credentials(given, out);
   const std::string authority = value_of(given, "marathon-ca-cert");
-  if (!authority.empty()) {
+  const bool uses_tls =
+      std::ranges::any_of(urls, [](const auto& url) { return url.starts_with("https:"); });
+  const bool has_secret = given.contains("auth-credentials") ||
+                          given.contains("marathon-auth-credential-file") ||
+                          given.contains("dcos-auth-credentials");
+  if (!authority.empty() && has_secret && !uses_tls) {
+    // muster rejects TLS files that would leave a secret unprotected.
+    out.note("--marathon-ca-cert",
+             "ignored: without an https:// URL, the credentials are sent in clear text");
+  } else if (!authority.empty()) {
     out.set("ca_file", toml_string(authority));
-  } else if (std::ranges::any_of(urls, [](const auto& url) { return url.starts_with("https:"); })) {
+  } else if (uses_tls) {
     out.note("--marathon",
              "muster verifies Marathon's certificate against the system CA bundle; marathon-lb "
              "skipped verification without --marathon-ca-cert");

@@ -2,6 +2,7 @@
 #include <utility>
 
 #include "base/endpoint.hpp"
+#include "base/redact.hpp"
 #include "base/text.hpp"
 #include "cli/migrate/import_draft.hpp"
 #include "dns/core/cluster_name.hpp"
@@ -77,6 +78,8 @@ class MastersImporter {
     }
   }
 
+  bool lists_only_http_urls() const { return lists_only_http_urls_; }
+
  private:
   void set_masters(const char* key, const std::vector<Server>& masters) {
     std::vector<std::string> urls;
@@ -84,6 +87,8 @@ class MastersImporter {
       if (std::ranges::find(urls, master.url) == urls.end()) urls.push_back(master.url);
     }
     out_.set("masters", toml_array(urls));
+    lists_only_http_urls_ =
+        std::ranges::all_of(urls, [](const std::string& url) { return url.starts_with("http:"); });
     warn_about_loopback(key, masters);
   }
 
@@ -118,7 +123,7 @@ class MastersImporter {
                        !host.empty() && host.find_first_of(" /@[]?#") == std::string::npos &&
                        bracketed == (host.find(':') != std::string::npos);
     if (!valid) {
-      in_.fail("Masters", "host:port, got " + toml_string(mesos::without_credentials(text)));
+      in_.fail("Masters", "host:port, got " + toml_string(mask_url_credentials(text)));
     }
     return {host, (https ? "https://" : "http://") + authority};
   }
@@ -135,7 +140,7 @@ class MastersImporter {
     const std::size_t credentials_end = zk.rfind('@');
     const bool has_secret = credentials_end != std::string::npos;
     out_.set("masters", toml_string(has_secret ? "zk://" + zk.substr(credentials_end + 1) : zk));
-    if (context_.https) out_.set("https", "true");
+    out_.set("https", context_.https ? "true" : "false");
     if (!has_secret) return;
     constexpr const char* kFile = "/etc/muster/zk-auth";
     out_.set("zk_auth_file", toml_string(kFile));
@@ -146,13 +151,16 @@ class MastersImporter {
   const ImportHints& hints_;
   MastersContext context_;
   ImportDraft& out_;
+  bool lists_only_http_urls_ = false;
 };
 
 }  // namespace
 
-void import_masters(JsonSettings& in, const ImportHints& hints, const MastersContext& context,
+bool import_masters(JsonSettings& in, const ImportHints& hints, const MastersContext& context,
                     ImportDraft& out) {
-  MastersImporter{in, hints, context, out}.run();
+  MastersImporter importer{in, hints, context, out};
+  importer.run();
+  return importer.lists_only_http_urls();
 }
 
 }  // namespace muster::cli

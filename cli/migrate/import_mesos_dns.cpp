@@ -58,7 +58,24 @@ class MesosDnsImporter {
     out_.line("# Generated from a Mesos-DNS configuration.");
     out_.line("[mesos]");
     const bool https = in_.boolean("MesosHTTPSOn", false);
-    import_masters(in_, hints_, {domain_, https}, out_);
+    const bool is_plain_http = import_masters(in_, hints_, {domain_, https}, out_);
+    const bool has_secret = write_credentials();
+    if (is_plain_http && has_secret) {
+      // muster rejects TLS files that would leave a secret unprotected.
+      for (const char* const key : {"CACertFile", "CertFile", "KeyFile"}) {
+        if (in_.text(key).empty()) continue;
+        out_.note(key, "ignored: without mesosHTTPSOn, the credentials are sent in clear text");
+      }
+    } else {
+      write_tls_files(https);
+    }
+    note_if_present("RefreshSeconds", "not needed: changes are streamed as they happen");
+    note_if_present("StateTimeoutSeconds", "not needed");
+    note_if_present("ZkDetectionTimeout",
+                    "not needed: muster keeps running when no master is reachable");
+  }
+
+  void write_tls_files(bool https) {
     const std::string ca = in_.text("CACertFile");
     if (!ca.empty()) out_.set("ca_file", toml_string(ca));
     if (https && ca.empty()) {
@@ -76,14 +93,10 @@ class MesosDnsImporter {
       out_.note(cert.empty() ? "KeyFile" : "CertFile",
                 "ignored: CertFile and KeyFile must both be set");
     }
-    write_credentials();
-    note_if_present("RefreshSeconds", "not needed: changes are streamed as they happen");
-    note_if_present("StateTimeoutSeconds", "not needed");
-    note_if_present("ZkDetectionTimeout",
-                    "not needed: muster keeps running when no master is reachable");
   }
 
-  void write_credentials() {
+  // Returns true if the masters need a password or a token.
+  bool write_credentials() {
     const std::string kind = ascii_lower(in_.text("MesosAuthentication"));
     const std::string principal = in_.member("MesosCredentials", "principal");
     (void)in_.member("MesosCredentials", "secret");
@@ -101,6 +114,7 @@ class MesosDnsImporter {
     } else if (!kind.empty() && kind != "iam") {
       in_.fail("mesosAuthentication", "\"\", \"basic\" or \"iam\", got " + toml_string(kind));
     }
+    return !kind.empty() || !principal.empty() || !iam.empty();
   }
 
   // In Go, an empty address means all addresses.
@@ -135,7 +149,7 @@ class MesosDnsImporter {
       in_.find("Resolvers");
       out_.set("upstreams", "[]");
     }
-    note_if_present("Timeout", "not needed: the timeout is 2.5 s for all upstreams together");
+    note_if_present("Timeout", "not needed: the timeout is 4.8 s for all upstreams together");
     if (!in_.boolean("RecurseOn", true)) {
       out_.note("recurseon",
                 "no equivalent: the RA flag always shows whether external queries are forwarded");
@@ -179,6 +193,10 @@ class MesosDnsImporter {
     if (zones.empty()) return;
     if (!forwards_) {
       return out_.note("ZoneResolvers", "ignored, as in Mesos-DNS, because externalon is false");
+    }
+    if (std::ranges::any_of(zones, [](const auto& zone) { return zone.second.size() > 1; })) {
+      out_.line("# Query a zone's servers in their listed order, as Mesos-DNS does.");
+      out_.set("forward", toml_string("ordered"));
     }
     out_.line("\n[dns.zones]");
     for (const auto& [zone, servers] : zones) {

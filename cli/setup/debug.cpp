@@ -120,12 +120,13 @@ int debug(const Target& target, const DebugOptions& options) {
                        fmt::format("{:%F %T} UTC", fmt::gmtime(std::time(nullptr))) +
                        "\nPasswords, tokens and keys are redacted. Names and addresses of apps and "
                        "hosts are not: review this file before you share it.\n";
-  const auto add = [&](const std::string& title, std::string text) {
+  const auto add = [&](const std::string& title, const std::string& original) {
+    std::string text = redact(original, secrets);
     if (text.size() > kMaxPartBytes) {
       text.resize(kMaxPartBytes);
       text += "\n[truncated]\n";
     }
-    report += "\n==== " + title + " ====\n" + printable_lines(redact(text, secrets));
+    report += "\n==== " + title + " ====\n" + printable_lines(text);
     if (!report.ends_with('\n')) report += '\n';
   };
   add("effective configuration", options.configuration);

@@ -229,6 +229,21 @@ void show_problems_here(const std::optional<api::Status>& status, CheckOutput& o
   out.show({PreflightResult::Level::advice, "not ready: " + join(status->not_ready), ""});
 }
 
+void show_valid_configuration(const std::string& config_file, const Config& config,
+                              std::vector<std::string> warnings, CheckOutput& out) {
+  if (config.gossip.enabled && config.gossip.cluster == Config::Gossip{}.cluster) {
+    warnings.emplace_back(
+        "gossip.cluster has the default name, so only the key separates this cluster from "
+        "others; give each Mesos cluster its own name and key before you deploy it");
+  }
+  out.record("good", config_file + ": valid");
+  out.text("  " + config_file + ": valid\n");
+  for (const std::string& warning : warnings) {
+    out.record("advice", warning);
+    out.text("  warning: " + printable(warning) + '\n');
+  }
+}
+
 }  // namespace
 
 int preflight(const std::string& config_file, bool json,
@@ -240,6 +255,9 @@ int preflight(const std::string& config_file, bool json,
   for (const PreflightResult& finding : host::check_system()) out.show(finding);
   const std::string taken = check_drivers(given, out);
   if (given.lb.enabled) show_section("firewall", advise_on_vip_firewall(given, taken), out);
+  const bool ranges_are_free =
+      !given.lb.enabled ||
+      show_section("VIP ranges", lb::check_range_routes(driver_config(given.lb)), out);
   const std::vector<std::string>& folders = given.lb.namespace_folders;
   std::error_code ignored;
   if (std::ranges::any_of(folders,
@@ -264,18 +282,7 @@ int preflight(const std::string& config_file, bool json,
   const bool connects = !status || show_section("connections", check_connections(given), out);
   if (!config_file.empty() && std::filesystem::exists(config_file, ignored)) {
     out.section("configuration");
-    std::vector<std::string> warnings = check_config();
-    if (given.gossip.enabled && given.gossip.cluster == Config::Gossip{}.cluster) {
-      warnings.emplace_back(
-          "gossip.cluster has the default name, so only the key separates this cluster from "
-          "others; give each Mesos cluster its own name and key before you deploy it");
-    }
-    out.record("good", config_file + ": valid");
-    out.text("  " + config_file + ": valid\n");
-    for (const std::string& warning : warnings) {
-      out.record("advice", warning);
-      out.text("  warning: " + printable(warning) + '\n');
-    }
+    show_valid_configuration(config_file, given, check_config(), out);
   }
   show_problems_here(status, out);
   const bool balances = !given.lb.enabled || !taken.empty();
@@ -285,6 +292,7 @@ int preflight(const std::string& config_file, bool json,
   const bool lacks_permissions = status && lacks_mesos_permissions(*status);
   if (lacks_permissions) verdict += "; Mesos hides its tasks from muster";
   if (!overlay_works) verdict += ", but the overlay network has problems";
+  if (!ranges_are_free) verdict += "; a VIP range contains a routed network";
   if (!relays) verdict += "; direct return has problems";
   if (!connects) verdict += "; a required connection fails";
   const auto is_good = [](const PreflightResult& one) {
@@ -300,7 +308,8 @@ int preflight(const std::string& config_file, bool json,
   if (!ports) verdict = "muster cannot start here: another process is using a required port";
   if (!address) verdict = "muster cannot run here: node.address is not a local address";
   const bool can_run = balances && ports && address && overlay_works && docker_works && relays;
-  return out.finish(can_run && connects && !lacks_state && !lacks_permissions, verdict);
+  return out.finish(can_run && ranges_are_free && connects && !lacks_state && !lacks_permissions,
+                    verdict);
 }
 
 }  // namespace muster::cli

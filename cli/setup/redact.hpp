@@ -6,12 +6,9 @@
 
 namespace muster::cli {
 
-/// The replacement for a secret.
-inline constexpr std::string_view kRedacted = "***";
-
 /// Returns `text` without secrets, for a public bug report. Redacts every occurrence of `secrets`,
-/// credentials in URLs, values after words like `password`, `token` or `Authorization`, runs of 64
-/// hexadecimal digits, and PEM blocks. The path of a secret file is kept.
+/// credentials and queries in URLs, values after words like `password`, `token` or `Authorization`,
+/// runs of 64 hexadecimal digits, and PEM blocks. The path of a secret file is kept.
 std::string redact(std::string_view text, const std::vector<std::string>& secrets);
 
 }  // namespace muster::cli

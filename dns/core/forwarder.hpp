@@ -35,6 +35,8 @@ struct ForwarderOptions {
   /// Otherwise the upstreams of a list are equivalent, and the fastest one is preferred.
   bool ordered_upstreams = false;
   bool ordered_zones = false;
+  /// Whether `upstreams` replace the host's resolver, which queries `home.arpa` (RFC 8375 §4).
+  bool forwards_home_arpa = false;
   Duration ordered_budget{4800};  // glibc waits 5 s for a server by default
 };
 

@@ -300,6 +300,7 @@ class Server::Impl {
     options_.parallel_upstreams = options.parallel_upstreams;
     options_.ordered_upstreams = options.ordered_upstreams;
     options_.ordered_zones = options.ordered_zones;
+    options_.forwards_home_arpa = options.forwards_home_arpa;
     options_.expects_upstreams = options.expects_upstreams;
     options_.cache_octets = options.cache_octets;
     options_.recursion_from = options.recursion_from;
@@ -335,6 +336,7 @@ class Server::Impl {
     out.cache_octets = options_.cache_octets;
     out.ordered_upstreams = options_.ordered_upstreams;
     out.ordered_zones = options_.ordered_zones;
+    out.forwards_home_arpa = options_.forwards_home_arpa;
     out.upstreams = usable_upstreams_ = others(options_.upstreams);
     count_upstream_problems();
     for (const auto& [zone, upstreams] : options_.zone_upstreams) {

@@ -61,6 +61,7 @@ struct ServerOptions {
   QueryLog::Sink query_sink{};           // where to: called on the workers' threads
   bool ordered_upstreams = false;        // see ForwarderOptions
   bool ordered_zones = false;
+  bool forwards_home_arpa = false;
   bool expects_upstreams = false;  // an empty `upstreams` is a problem, not a choice
 };
 

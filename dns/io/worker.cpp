@@ -35,8 +35,7 @@ Worker::Worker(Options options, SnapshotCell<ZoneSnapshot>& cell, WorkerCounters
 std::unique_ptr<Relay> Worker::make_relay(ForwarderOptions options, Relay::Tls tls) {
   forwarded_.clear();
   for (const auto& [zone, upstreams] : options.zone_upstreams) forwarded_.push_back(zone);
-  // Ordered upstreams replace the host's resolver, which queries this domain (RFC 8375 §4).
-  if (options.ordered_upstreams && !options.upstreams.empty()) {
+  if (options.forwards_home_arpa && !options.upstreams.empty()) {
     forwarded_.emplace_back(Name::parse("home.arpa")->wire());
   }
   return std::make_unique<Relay>(

@@ -195,6 +195,8 @@ bool VipAddresses::is_cluster_host(const IpAddress& address) const {
 std::string_view VipAddresses::rejection_reason(const VipLabel& label) const {
   const auto* address = std::get_if<IpAddress>(&label.host);
   if (address == nullptr) return {};
+  if (address->is_link_local())
+    return "the address is link-local, and hosts use those for local services";
   if (const auto found = users_.find(*address); found != users_.end()) {
     const Users& users = found->second;
     if (users.hosts > 0) return "the address belongs to a host in the cluster";

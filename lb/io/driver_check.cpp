@@ -6,8 +6,10 @@
 #include "base/io/kernel_features.hpp"
 #include "base/io/netlink.hpp"
 #include "base/io/sysctl.hpp"
+#include "base/text.hpp"
 #include "lb/io/driver_choice.hpp"
 #include "lb/io/ipvs/messages.hpp"
+#include "lb/io/kernel/route_table.hpp"
 #include "lb/io/kernel/routes.hpp"
 #include "lb/io/kernel/unanswered.hpp"
 
@@ -181,6 +183,31 @@ std::vector<PreflightResult> check_driver(std::string_view name, const DriverCon
     check_guarded(*opened, findings);
   } else {
     check_legacy(config, findings);
+  }
+  return findings;
+}
+
+std::vector<PreflightResult> check_range_routes(const DriverConfig& config) {
+  constexpr std::size_t kMaxListed = 3;  // BGP can add thousands
+  std::vector<PreflightResult> findings;
+  auto socket = netlink::Socket::open(NETLINK_ROUTE);
+  for (const auto& range : {config.range_v4, config.range_v6}) {
+    if (!range) continue;
+    const std::string key = range->address.is_v4() ? "lb.vip_range_v4" : "lb.vip_range_v6";
+    const auto subnets = socket ? routes::routed_subnets(*socket, *range)
+                                : Result<std::vector<Prefix>>{socket.error()};
+    if (!subnets) {
+      findings.push_back({Level::advice, "cannot read the routes: " + subnets.error().message(),
+                          "check that `ip route` lists no network inside " + key});
+    } else if (!subnets->empty()) {
+      std::vector<std::string> names;
+      for (const Prefix& subnet : *subnets) names.push_back(subnet.to_string());
+      findings.push_back({Level::missing,
+                          "load balancing makes " + some_of(names, kMaxListed) +
+                              " unreachable, because this host's route is inside the VIP range " +
+                              range->to_string(),
+                          "set " + key + " to an unused range, the same on all nodes"});
+    }
   }
   return findings;
 }

@@ -30,8 +30,12 @@ Result<std::unique_ptr<Driver>> make_driver(std::string_view name,
 std::vector<PreflightResult> check_driver(std::string_view name, const DriverConfig& config,
                                           const std::string& helper = std::string{kIpsetHelper});
 
-/// The same for serving the network namespaces that files in `folders` name, by the helper at
-/// `socket` unless this process may enter them itself.
+/// Reports the routes to networks inside the VIP ranges, which load balancing makes unreachable.
+/// The daemon ignores these routes, because BGP or a VPN can add one at any time.
+std::vector<PreflightResult> check_range_routes(const DriverConfig& config);
+
+/// Like check_driver(), for serving the network namespaces that files in `folders` name, by the
+/// helper at `socket` unless this process may enter them itself.
 std::vector<PreflightResult> check_namespaces(const std::vector<std::string>& folders,
                                               const std::string& socket);
 

@@ -9,6 +9,7 @@
 
 #include "base/json/reader.hpp"
 #include "base/json/scan.hpp"
+#include "base/redact.hpp"
 #include "base/utf8.hpp"
 #include "marathon/core/modes.hpp"
 #include "marathon/core/timestamp.hpp"
@@ -165,7 +166,7 @@ class AppReader {
     if (json_["lastTaskFailure"].get(failure) != simdjson::SUCCESS) return;
     const Version version{time_of(failure, "version")};
     if (version != app_.version && version != app_.config_version) return;
-    app_.last_failure = elide_middle(text_of(failure, "message"), kMaxCause);
+    app_.last_failure = elide_middle(redact_message(text_of(failure, "message")), kMaxCause);
   }
 
   void read_readiness() {
@@ -256,7 +257,9 @@ class AppReader {
     if (newest == 0 && has_alive && !alive) ++task.grace_failures;
     if (newest == 0 ? !alive : newest < not_before) return;
     result.failing = has_alive ? !alive : result.last_failure >= result.last_success;
-    if (result.failing) result.cause = cut_text(text_of(json, "lastFailureCause"), kMaxCause);
+    if (result.failing) {
+      result.cause = cut_text(redact_message(text_of(json, "lastFailureCause")), kMaxCause);
+    }
     task.results.push_back(std::move(result));
   }
 

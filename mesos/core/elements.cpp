@@ -3,12 +3,28 @@
 #include <simdjson.h>
 
 #include "base/json/reader.hpp"
+#include "base/json_text.hpp"
+#include "base/redact.hpp"
+#include "base/utf8.hpp"
 #include "mesos/core/json_members.hpp"
 #include "mesos/core/task_json.hpp"
 
 namespace muster::mesos {
 
 namespace dom = simdjson::dom;
+
+namespace {
+
+/// Returns TaskUpdated::message, which every node's API repeats.
+std::string publishable_message(std::string_view message) {
+  constexpr std::size_t kMaxBytes = 200;
+  if (message.empty()) return {};
+  std::string quoted;
+  append_json_string(quoted, redact_message(message));
+  return elide_middle(quoted, kMaxBytes);
+}
+
+}  // namespace
 
 class ElementParser::Impl {
  public:
@@ -132,6 +148,8 @@ std::optional<TaskUpdated> ElementParser::task_updated(std::string_view json) {
   const bool near =
       source == "SOURCE_AGENT" || source == "SOURCE_SLAVE" || source == "SOURCE_EXECUTOR";
   if (near && update.state == TaskState::lost) update.state = TaskState::gone;
+  if (is_terminal(update.state))
+    update.message = publishable_message(text_member(status, "message"));
   update.status = status_from_json(status, *task, impl_->problems);
   return update;
 }

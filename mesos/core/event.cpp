@@ -4,14 +4,11 @@
 #include <memory>
 
 #include "base/json/scan.hpp"
-#include "base/utf8.hpp"
 #include "mesos/core/elements.hpp"
 #include "mesos/core/snapshot_builder.hpp"
 
 namespace muster::mesos {
 namespace {
-
-constexpr std::size_t kMaxMessage = 200;  // bytes
 
 /// The extents of an event's parts; the type need not come first.
 struct Parts {
@@ -53,12 +50,7 @@ void read_content(const Parts& parts, Event& event) {
       event.content = TaskAdded{std::move(task->first), std::move(task->second)};
     }
   } else if (event.type == "TASK_UPDATED") {
-    auto update = elements.task_updated(parts.content);
-    if (update && is_terminal(update->state)) {
-      update->message =
-          elide_middle(inside(inside(parts.content, "status"), "message"), kMaxMessage);
-    }
-    if (update) event.content = std::move(*update);
+    if (auto update = elements.task_updated(parts.content)) event.content = std::move(*update);
   } else if (event.type == "AGENT_ADDED") {
     if (auto agent = elements.agent(inside(parts.content, "agent"))) {
       event.content = AgentAdded{std::move(*agent)};

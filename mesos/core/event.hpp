@@ -16,7 +16,7 @@ struct TaskUpdated {
   TaskKey key;
   TaskState state = TaskState::unknown;  // task_updated.state: the agent's latest
   StatusInfo status;
-  std::string message = {};  // of a terminal status, as a JSON string with its quotes
+  std::string message = {};  // of a terminal status: redacted, shortened, and quoted as in JSON
 };
 struct AgentAdded {
   Agent agent;

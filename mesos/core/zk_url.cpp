@@ -5,6 +5,8 @@
 #include <set>
 #include <utility>
 
+#include "base/redact.hpp"
+
 namespace muster::mesos {
 namespace {
 
@@ -51,7 +53,7 @@ bool is_path(std::string_view path) {
 }  // namespace
 
 Result<ZkUrl, std::string> ZkUrl::parse(std::string_view text) {
-  const std::string given = '"' + without_credentials(text.substr(0, 2 * kMaxPath)) + '"';
+  const std::string given = '"' + mask_url_credentials(text).substr(0, 2 * kMaxPath) + '"';
   const std::string wanted = "; expected zk://host1:2181,host2:2181/path";
   if (!text.starts_with(kScheme)) return given + " is not a ZooKeeper URL" + wanted;
   std::string_view rest = text.substr(kScheme.size());
@@ -103,18 +105,6 @@ std::string to_string(const ZkUrl& url) {
         (v6 ? "[" + server.host + "]" : server.host) + ':' + std::to_string(server.port.number());
   }
   return out + url.path;
-}
-
-std::string without_credentials(std::string_view text) {
-  const std::size_t at = text.rfind('@');
-  if (at == std::string_view::npos) return std::string{text};
-  const std::size_t scheme = text.find("://");
-  const bool has_scheme = scheme != std::string_view::npos && scheme < at;
-  if (!has_scheme && text.substr(0, at).find(':') == std::string_view::npos) {
-    return std::string{text};  // a name before an @ is no secret
-  }
-  const std::size_t from = has_scheme ? scheme + 3 : 0;
-  return std::string{text.substr(0, from)} + "***" + std::string{text.substr(at)};
 }
 
 }  // namespace muster::mesos

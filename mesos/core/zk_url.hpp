@@ -38,7 +38,4 @@ std::string to_string(const ZkUrl&);
 /// name or a loopback address, which means nothing to other hosts.
 std::vector<IpAddress> server_addresses(const ZkUrl&);
 
-/// `text` with what stands between "://" and "@" replaced, for messages.
-std::string without_credentials(std::string_view text);
-
 }  // namespace muster::mesos

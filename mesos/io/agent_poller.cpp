@@ -12,7 +12,7 @@
 #include "base/exponential_delay.hpp"
 #include "base/io/either.hpp"
 #include "base/io/http/ask.hpp"
-#include "base/io/http/tls_fallback.hpp"
+#include "base/io/http/tls_alias_client.hpp"
 #include "base/io/resolver.hpp"
 #include "base/io/worker.hpp"
 #include "base/rng.hpp"
@@ -81,7 +81,8 @@ class Metrics : public AskMetrics {
 
 Advice agent_advice() {
   return {"mesos.agent_", "set mesos.agent to an https:// URL",
-          "set mesos.agent to an https:// URL with a name from the certificate"};
+          "set mesos.agent to an https:// URL with a name from the certificate",
+          "set mesos.agent to an http:// URL to connect in clear text"};
 }
 
 class AgentPoller::Impl {
@@ -137,7 +138,7 @@ class AgentPoller::Impl {
   LabelErrors label_errors_;
   Resolver resolver_;
   Asker asker_;
-  TlsFallback fallback_{asker_};
+  TlsAliasClient alias_client_{asker_};
   MasterUrl url_ = options_.agent;  // with the scheme of the last response
   Rng rng_;
   Status status_;
@@ -275,13 +276,10 @@ asio::awaitable<AgentPoller::Impl::Asked> AgentPoller::Impl::ask(HttpRequest req
   }
   request.authorization = co_await asker_.authorization();
   const bool has_credentials = !request.authorization.empty();
-  auto asking =
-      options_.prefers_tls
-          ? fallback_.ask({{true, url.host, url.port}, url, *addresses, options_.host_name},
-                          std::move(request))
-          : asker_.try_ask(url, *addresses, std::move(request));
+  auto asking = options_.implied_tls
+                    ? alias_client_.ask({url, *addresses, options_.host_name}, std::move(request))
+                    : asker_.try_ask(url, *addresses, std::move(request));
   auto answer = co_await std::move(asking);
-  status_.fell_back_to_http = fallback_.is_plain(url);
   if (!answer) co_return Asked{0, answer.error().text};
   url_ = answer->session.url();
   const HttpHead& head = answer->head;

@@ -32,8 +32,8 @@ struct AgentPollerOptions {
   MasterUrl agent;                // where the agent's API is
   std::optional<IpAddress> at{};  // the agent's address, should it not tell it itself
   Access access{};
-  bool prefers_tls = false;  // `agent` has no configured scheme; see TlsFallback
-  std::string host_name{};   // of this node; with `prefers_tls`, the certificate may have it
+  bool implied_tls = false;  // use TLS, although `agent` is a derived http:// URL
+  std::string host_name{};   // of this node; with `implied_tls`, the certificate may have it
   std::uint64_t seed = 1;    // for jitter
 
   // Rarely anybody's business; tests shorten them.
@@ -81,7 +81,6 @@ class AgentPoller {
     TimePoint last_answer{};
     TimePoint last_change{};
     std::uint64_t tasks = 0;
-    bool fell_back_to_http = false;  // see AgentPollerOptions::prefers_tls
   };
   const Status& status() const;
   /// See AskMetrics.

@@ -140,7 +140,7 @@ asio::awaitable<void> LeaderProber::probe_listed(MasterUrl url, const Session& s
   if (url.port == session.server.url.port && session.server.addresses.size() == 1) {
     std::erase(*addresses, session.server.addresses.front());
   }
-  if (context_.options.prefers_tls && session.server.url.tls) {
+  if (context_.options.implied_tls) {
     // The other masters probably have the same kind of certificate as the observed one.
     url.tls = true;
     if (!IpAddress::parse(session.server.url.host)) url = context_.directory.tls_url(url);

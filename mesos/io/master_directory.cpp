@@ -130,7 +130,7 @@ MasterUrl MasterDirectory::tls_url(MasterUrl url) const {
 }
 
 MasterUrl MasterDirectory::listed_url(const MasterUrl& reached) const {
-  if (!context_.options.prefers_tls) return reached;
+  if (!context_.options.implied_tls) return reached;
   for (const MasterUrl& listed : targets_.list()) {
     if (tls_url(listed) == tls_url(reached)) return listed;
   }

@@ -10,6 +10,7 @@ from typing import NamedTuple
 import pytest
 
 from testkit import mesos_masters, require_programs, run
+from testkit.certificates import self_signed
 from testkit.fleet import PLAYBOOKS, REPOSITORY_PORT, Run, private_fleet
 from testkit.hosts import CONFIG_FILE
 from testkit.lan import EXTERNAL_ADDRESS, EXTERNAL_NAME, GATEWAY
@@ -254,6 +255,27 @@ def test_upgrade_from_the_last_release(fleet):
     fleet.playbook("site.yml", "--limit", host.address, "--check")
     fleet.playbook("site.yml", "--limit", host.address)
     assert not host.status()["version"].startswith(LAST_RELEASE)
+
+
+def test_upgrade_stops_at_a_configuration_that_only_the_old_version_accepts(fleet):
+    """The token would travel in clear text although a CA bundle is set."""
+    host, program = fleet.hosts[0], require_release("0.9.0") / "muster"
+    shutil.copy(fleet.build_package("0.9.0", program), host.root / "root/old.deb")
+    marathon = {"urls": [f"http://{GATEWAY}:9"], "token_file": PASSWORD_FILE, "ca_file": "/etc/muster/ca.pem"}
+    host.write(marathon["ca_file"], self_signed("marathon.example").certificate, mode="644")
+    host.sh("dpkg --install /root/old.deb")
+    fleet.playbook("site.yml", "--limit", host.address, muster_package_file=str(fleet.build_package("0.9.0")), muster_wait_seconds=0,
+                   **settings(marathon=marathon))
+    pids = fleet.pids()
+    for _ in range(2):  # the second run finds the package half-configured
+        result = fleet.try_playbook("site.yml", **settings(marathon=marathon))
+        assert result.hosts_with("failed") == [host.address] and "clear text" in result.output
+        assert fleet.pids() == pids
+        fleet.check_clients()
+
+    fleet.playbook("site.yml", "--limit", host.address)
+    assert installed_versions(fleet)[0] == f"{fleet.variables['muster_version']} installed"
+    assert fleet.pids()[0] != pids[0]
 
 
 def test_docker_setup(fleet):

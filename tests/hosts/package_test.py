@@ -3,6 +3,7 @@
 import concurrent.futures
 import json
 import re
+import shutil
 import socket
 import struct
 import threading
@@ -10,9 +11,11 @@ import threading
 import pytest
 
 from testkit import require_programs, run
+from testkit.certificates import self_signed
 from testkit.hosts import CONFIG_FILE, DEB, MESOS_CONFIG, private_site
 from testkit.images import muster_deb
 from testkit.lan import BACKEND, DNS_SERVER, WEB_NAME
+from testkit.skips import require_release
 
 FILES = """usr/share/muster/muster.toml usr/bin/muster usr/libexec/muster-netns usr/libexec/muster-edge-certs usr/libexec/muster-ipset
 usr/libexec/cni/muster-cni lib/systemd/network/0-muster.network usr/lib/NetworkManager/conf.d/muster.conf
@@ -242,6 +245,24 @@ def test_upgrade_fails_without_stopping_a_daemon_whose_configuration_is_rejected
     failed = host.run("dpkg", "-i", DEB)
     assert failed.returncode != 0 and "journalctl -u muster" in failed.stderr
     assert not host.succeeds("dpkg", "--configure", "muster")
+
+
+def test_upgrade_stops_if_the_old_version_would_send_a_secret_in_clear_text(host):
+    host.install_muster()
+    shutil.copyfile(require_release("0.9.0") / "muster", host.root / "usr/bin/muster")
+    host.write("/etc/muster/token", "secret\n", mode="640", group="muster")
+    host.write("/etc/muster/conf.d/token.toml", 'mesos.token_file = "/etc/muster/token"\n')
+    host.write("/etc/muster/ca.pem", self_signed("master.example").certificate, mode="644")
+    host.write("/etc/muster/conf.d/unused.toml", 'mesos.ca_file = "/etc/muster/ca.pem"\n')
+    host.start_muster()
+    host.sh("muster resolv install")
+    pid = main_pid(host)
+    refused = host.run("apt-get", "install", "-y", "--reinstall", DEB)
+    assert refused.returncode != 0 and "clear text" in refused.stdout + refused.stderr
+    assert main_pid(host) == pid
+    host.check_clients()
+    host.sh("rm /etc/muster/conf.d/unused.toml; dpkg --configure muster; muster status --wait 60")
+    assert main_pid(host) != pid
 
 
 def test_configuration_survives_a_release_in_which_it_is_a_conffile(host):

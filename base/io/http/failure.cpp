@@ -69,7 +69,10 @@ std::string describe(const FailedConnection& connection, const Url& url, const A
   const bool in_handshake = is_alert || SSL_is_init_finished(connection.tls) == 0;
   std::string text = (in_handshake ? handshake : "no response: ") + error;
   const Failure::Cause cause = cause_of(connection);
-  if (cause == Failure::Cause::no_tls) return text + "; check that the server uses TLS";
+  if (cause == Failure::Cause::no_tls) {
+    return text + "; check that the server uses TLS" +
+           (advice.without_tls.empty() ? "" : ", or " + advice.without_tls);
+  }
   if (!is_alert && cause != Failure::Cause::tls_closed) return text;
   return text + "; " + client_certificate_advice(access, advice);
 }

@@ -28,7 +28,8 @@ struct Failure {
 struct Advice {
   std::string key_prefix = {};  // of `ca_file` and `cert_file`; if empty, the caller names the CA
   std::string use_tls = "use an https:// URL";
-  std::string match_name = {};  // follows an error about the name in the server's certificate
+  std::string match_name = {};   // follows an error about the name in the server's certificate
+  std::string without_tls = {};  // the alternative if the server has no TLS
 };
 
 /// The state of a connection after an error.

@@ -6,21 +6,13 @@
 #include <boost/url/url_view.hpp>
 
 #include "base/problems.hpp"
+#include "base/redact.hpp"
 
 namespace muster::http {
 namespace {
 
-/// Masks everything between the scheme and the last `@`, so that no error shows a password.
-std::string mask_credentials(std::string_view url) {
-  const std::size_t at = url.rfind('@');
-  if (at == std::string_view::npos) return std::string{url};
-  const std::size_t scheme_end = url.substr(0, at).find("://");
-  const std::size_t start = scheme_end == std::string_view::npos ? 0 : scheme_end + 3;
-  return std::string{url.substr(0, start)} + "***" + std::string{url.substr(at)};
-}
-
 Result<Url, std::string> parse_url(std::string_view text, bool allow_path) {
-  const std::string given = in_quotes(mask_credentials(text));
+  const std::string given = in_quotes(mask_url_credentials(text));
   const std::string wanted = "; expected http://host:port or https://host:port";
   if (text.starts_with("zk://")) {
     return given + " is a ZooKeeper URL" + wanted;

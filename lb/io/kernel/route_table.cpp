@@ -21,6 +21,22 @@ Result<std::vector<Prefix>> rejected_prefixes(netlink::Socket& socket, const Pre
   return prefixes;
 }
 
+Result<std::vector<Prefix>> routed_subnets(netlink::Socket& socket, const Prefix& range) {
+  const auto is_routed_subnet = [&range](const rtnl::Route& route) {
+    const bool is_own = route.protocol == kNft || route.protocol == kIpvs;
+    const bool is_connected = route.link > kLoopback && !route.gateway;
+    return !is_own && !is_connected && route.destination.length > range.length &&
+           range.contains(route.destination.address);
+  };
+  const auto found =
+      rtnl::routes(socket, range.address.family(),
+                   {.table = RT_TABLE_MAIN, .type = RTN_UNICAST, .keep = is_routed_subnet});
+  if (!found) return found.error();
+  std::set<Prefix> subnets;
+  for (const rtnl::Route& route : *found) subnets.insert(route.destination);
+  return std::vector<Prefix>{subnets.begin(), subnets.end()};
+}
+
 Uplink find_tunnel(netlink::Socket& socket, Family family) {
   Uplink tunnel;
   const auto found = rtnl::routes(socket, family, {.type = RTN_UNICAST, .protocol = kOverlay});

@@ -19,6 +19,10 @@ inline constexpr std::uint8_t kOverlay = 111;
 /// route. connect() fails on such a route before any load balancer rule runs.
 Result<std::vector<Prefix>> rejected_prefixes(netlink::Socket& socket, const Prefix& range);
 
+/// Returns the networks strictly inside `range` for which another program has a unicast route in
+/// the main table. It omits directly connected networks, which neighbour_in() finds.
+Result<std::vector<Prefix>> routed_subnets(netlink::Socket& socket, const Prefix& range);
+
 /// Returns the overlay tunnel's interface and the smallest MTU set on a route through it. Either
 /// is 0 if there is none.
 Uplink find_tunnel(netlink::Socket& socket, Family family);

@@ -228,6 +228,7 @@ class TestDebugReport:
 
         files = {**secrets, "muster.toml": """
 mesos.masters = "zk://reader:zk-s3cret@10.66.0.1:2181/mesos"
+mesos.https = false
 mesos.username = "muster"
 mesos.password_file = "password"
 marathon.urls = "http://10.66.0.1:8080"

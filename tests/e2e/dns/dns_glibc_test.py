@@ -175,6 +175,19 @@ def test_changed_address_of_a_slow_name_replaces_the_expired_entry(directory):
         wait_until(lambda: look_up("wiki.corp.example") == (expected, expected), "muster returns the new address", timeout=25)
 
 
+def test_configured_upstreams_keep_their_order_and_get_no_query_for_home_arpa(directory):
+    require_namespaces()
+    require_programs("ip")
+    internal = {f"host{number}.corp.example": ["10.7.0.3"] for number in range(8)}
+    with dns_host(directory, []), Upstream(SERVERS[0], {**COMPANY, **internal}, Behavior(delay=0.06)) as first, \
+            Upstream(SERVERS[1], PUBLIC) as second, dns_daemon(directory, f"dns.upstreams = {json.dumps(SERVERS[:2])}\n"):
+        assert [query(name) for name in internal] == [0] * len(internal)
+        assert not internal.keys() & second.names
+        assert query("nas.home.arpa") == NXDOMAIN and "nas.home.arpa" not in first.names
+        first.behavior = SILENT
+        assert query("www.example.com") == 0
+
+
 @pytest.fixture
 def company(directory):
     require_namespaces()

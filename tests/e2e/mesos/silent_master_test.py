@@ -52,7 +52,8 @@ def launch(daemon, urls=URLS, mode="stream"):
     password_file = daemon.config_path.with_name("password")
     password_file.touch(0o600)
     password_file.write_text(PASSWORD)
-    daemon.start(f'mesos = {{masters = {urls}, mode = "{mode}", username = "{USER}", password_file = "{password_file}"}}\n'
+    scheme = "https = false, " if urls[0].startswith("zk://") else ""
+    daemon.start(f'mesos = {{masters = {urls}, {scheme}mode = "{mode}", username = "{USER}", password_file = "{password_file}"}}\n'
                  f'state.directory = "{daemon.state_directory}"\nnode.address = "{PROXY}"\nlb.enabled = false\ncontrol.socket = ""\n'
                  'dns.listen = "127.0.0.1"\ndns.upstreams = []\n')
 

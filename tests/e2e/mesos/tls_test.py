@@ -80,24 +80,39 @@ def problems(daemon, kind):
     return " ".join(problem["text"] for problem in daemon.get("/v1/status").get("problems", []) if problem["kind"] == kind)
 
 
-@pytest.mark.parametrize("scheme", ["https", "http"])
-def test_credentials_and_tls_files_select_tls_unless_the_server_has_none(files, scheme):
-    has_tls = scheme == "https"
-    token = files / "token"
-    token.write_text("a-token")
-    token.chmod(0o600)
+@pytest.fixture
+def token(directory):
+    (directory / "token").touch(0o600)
+    (directory / "token").write_text("a-token")
+    return directory / "token"
+
+
+@pytest.mark.parametrize("has_tls", [True, False])
+def test_credentials_and_tls_files_never_use_http(files, token, has_tls):
     with MesosServer(5050, MASTER_STATE, has_tls and files / "localhost.pem") as master, \
             MesosServer(5051, AGENT_STATE, has_tls and files / "node.pem") as agent, \
             mesos_masters.ZooKeeper("127.0.0.1") as zookeeper, Daemon(files) as daemon:
         zookeeper.register([master])
         daemon.start(BASE + f'[mesos]\nmasters = "zk://127.0.0.1/mesos"\nmode = "poll"\nca_file = "{files}/localhost.ca"\n'
                      f'token_file = "{token}"\nsource = "agent"\nagent_ca_file = "{files}/node.ca"\nagent_token_file = "{token}"\n')
-        assert (done := gate()).returncode == 0, done
-        assert master.schemes == agent.schemes == {scheme}
         if has_tls:
-            assert not problems(daemon, "config")
+            assert (done := gate()).returncode == 0, done
+            assert master.schemes == agent.schemes == {"https"}
         else:
-            daemon.wait_until(lambda: mentions(problems(daemon, "config"), "mesos.https", "mesos.agent"))
+            daemon.wait_until(lambda: master.schemes or mentions(daemon.log(), "mesos.https = false", "mesos.agent to an http://"))
+            assert gate(1).returncode != 0
+            assert master.schemes == agent.schemes == set()
+
+
+@pytest.mark.parametrize("settings, advice", [
+    ('mesos.masters = "zk://127.0.0.1/mesos"\nmesos.token_file = "token"', ("mesos.https = true", "mesos.https = false")),
+    ('mesos = {masters = "http://127.0.0.1:5050", token_file = "token", ca_file = "node.ca"}', ("mesos.masters", "https://", "ca_file")),
+    ('mesos.masters = "http://127.0.0.1:5050"\nmarathon = {urls = "http://127.0.0.1:8080", token_file = "token", ca_file = "node.ca"}',
+     ("marathon.urls", "https://", "ca_file"))], ids=["zookeeper", "masters", "marathon"])
+def test_secret_without_a_clear_choice_is_a_configuration_error(files, token, settings, advice):
+    (files / "muster.toml").write_text(BASE + settings)
+    done = run(MUSTER, "check-config", files / "muster.toml")
+    assert done.returncode == 2 and mentions(done.stderr, *advice), done
 
 
 @pytest.mark.parametrize("pem", [None, "node.pem"], ids=["no_tls", "other_certificate"])

@@ -53,6 +53,14 @@ TEST_CASE("every marathon-lb option with an equivalent is imported") {
         "ports = \"10000-10100\"\n");
 }
 
+TEST_CASE("marathon-lb's CA is dropped if the password travels in clear text") {
+  const auto imported = import_marathon_lb(
+      "sse --group a --auth-credentials me:x --marathon http://a:8080 --marathon-ca-cert /ca.pem");
+  REQUIRE(imported.has_value());
+  CHECK_FALSE(imported->toml.contains("ca_file"));
+  CHECK(note_on(*imported, "--marathon-ca-cert").contains("clear text"));
+}
+
 TEST_CASE("marathon-lb options without an equivalent produce notes") {
   const auto imported = import_marathon_lb(
       "PORTS=9090 sse --group a --ssl-certs /a.pem,/b.pem --reload-interval 5 --colour red -x "

@@ -24,6 +24,8 @@ TEST_CASE("redact: removes secrets and keeps all other text") {
       {"revision 0123456789abcdef0123456789abcdef01234567",
        "revision 0123456789abcdef0123456789abcdef01234567"},
       {"it said s3cr3t-word here", "it said *** here"},
+      {R"("cause":"\"https://b/a.tgz?sig=x\"")", R"("cause":"\"https://b/a.tgz?***\"")"},
+      {"passphrase: two words\nnext", "passphrase: ***\nnext"},
       {"password:", "password:"},
       {"token=", "token="},
   };

@@ -1,6 +1,7 @@
 // Tests every configuration key: the field that it sets, and the effect of a reload.
 
 #include <algorithm>
+#include <array>
 #include <set>
 #include <string>
 #include <vector>
@@ -28,8 +29,9 @@ const std::vector<Key>& keys() {
                                        "mesos.agent_password_file=/p", "mesos.agent_cert_file=/c",
                                        "mesos.agent_key_file=/k"};
   const std::vector<std::string> master{"mesos.username=u", "mesos.password_file=/p",
-                                        "mesos.cert_file=/c", "mesos.key_file=/k"};
-  const std::vector<std::string> marathon{"marathon.urls=http://a:8080", "marathon.username=u",
+                                        "mesos.cert_file=/c", "mesos.key_file=/k",
+                                        "mesos.masters=https://a:5050"};
+  const std::vector<std::string> marathon{"marathon.urls=https://a:8080", "marathon.username=u",
                                           "marathon.password_file=/p", "marathon.cert_file=/c",
                                           "marathon.key_file=/k"};
   const std::vector<std::string> zookeeper{"mesos.masters=zk://a/mesos"};
@@ -184,23 +186,69 @@ TEST_CASE("TLS files select TLS only with a secret, and if no key names the sche
   const std::string zookeeper = "mesos.masters=zk://a/mesos";
   const std::string ca = "mesos.ca_file=/c";
   const std::string token = "mesos.token_file=/t";
-  CHECK(config_with({zookeeper, ca, token}).mesos.prefers_tls);
+  CHECK(config_with({zookeeper, ca, token}).mesos.implied_tls);
   CHECK(
-      config_with({zookeeper, ca, "mesos.username=u", "mesos.password_file=/p"}).mesos.prefers_tls);
+      config_with({zookeeper, ca, "mesos.username=u", "mesos.password_file=/p"}).mesos.implied_tls);
   CHECK(
-      config_with({zookeeper, token, "mesos.cert_file=/c", "mesos.key_file=/k"}).mesos.prefers_tls);
-  CHECK_FALSE(config_with({zookeeper, ca}).mesos.prefers_tls);
-  CHECK_FALSE(config_with({zookeeper, token}).mesos.prefers_tls);
-  CHECK_FALSE(config_with({zookeeper, ca, token, "mesos.https=true"}).mesos.prefers_tls);
-  CHECK_FALSE(config_with({zookeeper, ca, token, "mesos.https=false"}).mesos.prefers_tls);
-  CHECK_FALSE(config_with({ca, token}).mesos.prefers_tls);
+      config_with({zookeeper, token, "mesos.cert_file=/c", "mesos.key_file=/k"}).mesos.implied_tls);
+  CHECK_FALSE(config_with({zookeeper, ca}).mesos.implied_tls);
+  CHECK_FALSE(config_with({zookeeper, ca, token, "mesos.https=true"}).mesos.implied_tls);
+  CHECK_FALSE(config_with({zookeeper, ca, token, "mesos.https=false"}).mesos.implied_tls);
+  CHECK_FALSE(config_with({"mesos.masters=https://a:5050", ca, token}).mesos.implied_tls);
   const std::string agent_ca = "mesos.agent_ca_file=/c";
   const std::string agent_token = "mesos.agent_token_file=/t";
-  CHECK(config_with({agent_ca, agent_token}).mesos.agent_prefers_tls);
-  CHECK_FALSE(config_with({agent_ca, token}).mesos.agent_prefers_tls);
-  CHECK_FALSE(config_with({ca, agent_token}).mesos.agent_prefers_tls);
+  CHECK(config_with({agent_ca, agent_token}).mesos.agent_implied_tls);
+  CHECK_FALSE(config_with({agent_ca, token}).mesos.agent_implied_tls);
+  CHECK_FALSE(config_with({ca, agent_token}).mesos.agent_implied_tls);
   CHECK_FALSE(
-      config_with({agent_ca, agent_token, "mesos.agent=http://a:5051"}).mesos.agent_prefers_tls);
+      config_with({agent_ca, agent_token, "mesos.agent=http://a:5051"}).mesos.agent_implied_tls);
+}
+
+TEST_CASE("a secret travels in clear text only if the configuration says so") {
+  using Keys = std::vector<std::string>;
+  const std::string zookeeper = "mesos.masters=zk://a/mesos";
+  const std::string ca = "mesos.ca_file=/c";
+  const std::string token = "mesos.token_file=/t";
+  const std::string marathon = "marathon.urls=http://a:8080";
+  const std::vector<std::pair<Keys, std::string>> rejected{
+      {{zookeeper, token}, "mesos.https = true, or mesos.https = false"},
+      {{zookeeper, "mesos.username=u", "mesos.password_file=/p"}, "mesos.https"},
+      {{ca, token}, "mesos.masters: "},
+      {{token, "mesos.cert_file=/c", "mesos.key_file=/k"}, "mesos.masters: "},
+      {{marathon, "marathon.ca_file=/c", "marathon.token_file=/t"}, "marathon.urls: "}};
+  for (const auto& row : rejected) {
+    CHECK_THROWS_WITH_AS(config_with(row.first), doctest::Contains(row.second.c_str()),
+                         ConfigError);
+  }
+  for (const Keys& accepted : std::vector<Keys>{
+           {token},
+           {ca},
+           {zookeeper},
+           {zookeeper, ca},
+           {zookeeper, "mesos.zk_auth_file=/z"},
+           {zookeeper, token, "mesos.https=false"},
+           {zookeeper, token, "mesos.https=true"},
+           {"mesos.masters=[]", "gossip.enabled=true", ca, token},
+           {ca, marathon, "marathon.token_file=/t"},
+           {R"(marathon.urls=["http://a:8080", "https://b:8443"])", "marathon.ca_file=/c",
+            "marathon.token_file=/t"},
+           {"mesos.agent=http://a:5051", "mesos.agent_ca_file=/c", "mesos.agent_token_file=/t"},
+           {zookeeper, "mesos.agent_token_file=/t"}}) {
+    CHECK_NOTHROW(config_with(accepted));
+  }
+}
+
+TEST_CASE("upstreams are ordered and zones are hedged, unless dns.forward is set") {
+  const auto modes = [](std::vector<std::string> set) {
+    const Config::Dns dns = config_with(std::move(set)).dns;
+    return std::array{dns.ordered_upstreams, dns.ordered_zones, dns.forwards_home_arpa};
+  };
+  const std::string upstreams = "dns.upstreams=10.0.0.2";
+  CHECK(modes({}) == std::array{true, false, true});
+  CHECK(modes({upstreams}) == std::array{true, false, false});
+  CHECK(modes({upstreams, "dns.forward=ordered"}) == std::array{true, true, true});
+  CHECK(modes({upstreams, "dns.forward=hedged"}) == std::array{false, false, false});
+  CHECK(modes({"dns.forward=parallel"}) == std::array{false, false, false});
 }
 
 TEST_CASE("the table lists every key") {

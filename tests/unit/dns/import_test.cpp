@@ -183,6 +183,34 @@ TEST_CASE("with ZooKeeper alone it is followed, its password left for a file") {
   CHECK(second.mesos.access.key_file == "/k");
 }
 
+TEST_CASE("credentials without HTTPS are imported as a valid configuration") {
+  const std::string secured =
+      R"("CACertFile":"/ca","mesosCredentials":{"principal":"me","secret":"x"}})";
+  const auto zookeeper = import_config(R"({"zk":"zk://h/mesos",)" + secured);
+  REQUIRE(zookeeper.has_value());
+  CHECK(zookeeper->toml.contains("\nhttps = false\n"));
+  CHECK(zookeeper->problem.empty());
+  const auto plain = import_config(R"({"masters":["a:1"],)" + secured);
+  REQUIRE(plain.has_value());
+  CHECK(plain->problem.empty());
+  CHECK(noted(*plain, "CACertFile"));
+  const auto secure = import_config(R"({"masters":["https://a:1"],)" + secured);
+  REQUIRE(secure.has_value());
+  CHECK(config::parse_config(secure->toml, "imported").mesos.access.ca_file == "/ca");
+}
+
+TEST_CASE("the resolvers of Mesos-DNS keep their order, and those of DC/OS are hedged") {
+  const auto dns_of = [](const std::string& json) {
+    const auto made = import_config(json, {.name = "c.json", .masters = {"10.0.0.1:5050"}});
+    REQUIRE(made.has_value());
+    return config::parse_config(made->toml, "imported").dns;
+  };
+  const std::string servers = R"(["10.0.0.2","192.0.2.53"])";
+  CHECK(dns_of(R"({"masters":["a:1"],"resolvers":)" + servers + "}").ordered_upstreams);
+  CHECK(dns_of(R"({"masters":["a:1"],"zoneResolvers":{"corp":)" + servers + "}}").ordered_zones);
+  CHECK_FALSE(dns_of(R"({"upstream_resolvers":)" + servers + "}").ordered_upstreams);
+}
+
 TEST_CASE("a ZooKeeper that is found by muster's own names is said to be") {
   struct Row {
     const char* zk;

@@ -158,6 +158,19 @@ TEST_CASE("the newest result of a check is a success or a failure") {
   CHECK_FALSE(failing[1].failing);
 }
 
+TEST_CASE("failure messages lose their secrets before they are shortened") {
+  const std::string message = "\"GET https://ci:" + std::string(340, 'x') + "@repo/a?sig=x: 403\"";
+  const std::string version = R"("version":"2019-01-01T00:00:00.000Z")";
+  const App failed =
+      app(version + R"(,"lastTaskFailure":{)" + version + R"(,"message":)" + message + "}");
+  CHECK(failed.last_failure == "GET https://***@repo/a?***: 403");
+  const auto failing = results(
+      R"("healthCheckResults":[{"alive":false,"lastFailure":"2019-01-01T00:00:04Z","lastFailureCause":)" +
+      message + "}]");
+  REQUIRE(failing.size() == 1);
+  CHECK(failing[0].cause == failed.last_failure);
+}
+
 TEST_CASE("terminated tasks are skipped, and tasks that can return are kept") {
   const App read = app(
       R"("tasks":[{"id":"finished","state":"TASK_FINISHED"},{"id":"killed","state":"TASK_KILLED"},

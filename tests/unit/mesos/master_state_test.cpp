@@ -129,6 +129,17 @@ TEST_CASE("a dropped task is a failure, and a long message keeps its end") {
   CHECK(failures[0].second.size() < 220);
 }
 
+TEST_CASE("a failure's message loses its secrets before it is shortened") {
+  Mirror mirror;
+  mirror.subscribe(task_v1("a", "TASK_STAGING"));
+  mirror(task_updated("a", "TASK_FAILED",
+                      R"("message":"https:\/\/ci:)" + std::string(340, 'x') +
+                          R"(\u0040repo\/a.tgz?sig=x\nstatus 403")"));
+  const auto failures = mirror.state.take_failures();
+  REQUIRE(failures.size() == 1);
+  CHECK(failures[0].second == R"(TASK_FAILED "https://***@repo/a.tgz?***\nstatus 403")");
+}
+
 TEST_CASE("lost and unreachable tasks come back by TASK_ADDED") {
   for (const char* state : {"TASK_LOST", "TASK_UNREACHABLE"}) {
     CAPTURE(state);

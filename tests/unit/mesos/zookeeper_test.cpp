@@ -63,8 +63,12 @@ TEST_CASE("a ZooKeeper URL has hosts, a path and perhaps a user") {
   CHECK(url->path == "/a/mesos");
   CHECK(url->auth == "mesos:s3:cr@t");
   CHECK(to_string(*url) == "zk://10.0.0.1:2182,zk2.example:2181,[fd01::1]:2181/a/mesos");
-  CHECK(without_credentials("zk://mesos:s3@a/mesos") == "zk://***@a/mesos");
-  CHECK(without_credentials("zk://a/mesos") == "zk://a/mesos");
+}
+
+TEST_CASE("the error for a long ZooKeeper URL does not show the start of its password") {
+  const auto url = ZkUrl::parse("zk://me:hunter2" + std::string(2'000, 'x') + "@a/mesos");
+  REQUIRE_FALSE(url.has_value());
+  CHECK(url.error().starts_with("\"zk://***@a/mesos\""));
 }
 
 TEST_CASE("masters are the json.info nodes, by number, and nothing else") {

@@ -1,4 +1,4 @@
-// The choice between TLS and plain HTTP if the configuration has TLS files, but no scheme.
+// Connections to masters if the configuration has a secret and TLS files, but no scheme.
 
 #include <algorithm>
 #include <memory>
@@ -18,15 +18,14 @@ namespace {
 
 /// An observer with credentials, and a master in ZooKeeper whose name it must not need to resolve.
 struct Discovered : Observed {
-  explicit Discovered(bool has_tls) : Observed{0} {
-    masters.push_back(
-        std::make_unique<ScriptedMaster>(context, has_tls ? &authority.server : nullptr));
+  Discovered() : Observed{0} {
+    masters.push_back(std::make_unique<ScriptedMaster>(context, &authority.server));
     master().allows_downgrade = true;
     master().script = {empty_stream()};
     zookeeper.set({{"json.info_0000000001", master_info(master().port(), "m.invalid")}});
     options.zookeeper =
         *ZkUrl::parse("zk://127.0.0.1:" + std::to_string(zookeeper.port()) + "/mesos");
-    options.prefers_tls = true;
+    options.implied_tls = true;
     options.access.ca_file = authority.ca_file;
     options.access.bearer_token = "t0ken";
   }
@@ -56,18 +55,17 @@ struct Discovered : Observed {
 
 }  // namespace
 
-TEST_SUITE_BEGIN("mesos/io/tls_fallback");
+TEST_SUITE_BEGIN("mesos/io/implied_tls");
 
 TEST_CASE("a master that offers both schemes gets only TLS requests") {
-  Discovered cluster{true};
+  Discovered cluster;
   REQUIRE(cluster.subscribes());
   CHECK(cluster.master().plain_connections == 0);
   CHECK(std::ranges::count(cluster.master().sni, "m.invalid") >= 2);  // also for /version
-  CHECK_FALSE(cluster.observer->status().fell_back_to_http);
 }
 
 TEST_CASE("a master's certificate may have its address instead of its name") {
-  Discovered cluster{true};
+  Discovered cluster;
   cluster.authority.serve(TestCertificate::make("m", &cluster.authority.root, "IP:127.0.0.1"));
   REQUIRE(cluster.subscribes());
   CHECK(cluster.master().plain_connections == 0);
@@ -79,36 +77,16 @@ TEST_CASE("a master's certificate may have its address instead of its name") {
   }));
 }
 
-TEST_CASE("one interrupted handshake does not expose the credentials") {
-  Discovered cluster{true};
+TEST_CASE("an interrupted handshake is repeated") {
+  Discovered cluster;
   cluster.master().dropped_handshakes = 1;
   REQUIRE(cluster.subscribes());
-  CHECK(cluster.master().plain_connections == 1);  // /version, which is not among the requests
-  CHECK(cluster.master().requests.size() == 1);
-  CHECK_FALSE(cluster.observer->status().fell_back_to_http);
-}
-
-TEST_CASE("slow handshakes of a master that has used TLS do not expose the credentials") {
-  Discovered cluster{true};
-  cluster.options.connect_timeout = Duration{200};
-  REQUIRE(cluster.subscribes());
-  cluster.master().stalled_handshakes = 1'000;
-  cluster.observer->restart();
-  REQUIRE(cluster.until([&] { return cluster.master().plain_connections >= 3; }));  // /version
-  CHECK_FALSE(cluster.observer->status().fell_back_to_http);
+  CHECK(cluster.master().plain_connections == 0);
   CHECK(cluster.master().requests.size() == 1);
 }
 
-TEST_CASE("a master that returns without TLS keeps working") {
-  Discovered cluster{true};
-  REQUIRE(cluster.subscribes());
-  cluster.master().dropped_handshakes = 1'000;
-  cluster.observer->restart();
-  CHECK(cluster.until([&] { return cluster.observer->status().fell_back_to_http; }));
-}
-
-TEST_CASE("a failed verification never falls back") {
-  Discovered cluster{true};
+TEST_CASE("a failed verification does not expose the credentials") {
+  Discovered cluster;
   const Authority other;
   std::string expected;
   SUBCASE("another CA") {
@@ -131,42 +109,30 @@ TEST_CASE("a failed verification never falls back") {
   CHECK(cluster.master().plain_connections == 0);
 }
 
-TEST_CASE("a master without TLS works despite leftover files") {
-  Discovered cluster{true};
-  cluster.master().dropped_handshakes = 1'000;
-  SUBCASE("valid files") {}
-  SUBCASE("a deleted file") {
-    cluster.options.access.ca_file += ".missing";
-  }
-  REQUIRE(cluster.subscribes());
-  CHECK(cluster.observer->status().fell_back_to_http);
-  CHECK(has_text(cluster.master().requests.at(0), "t0ken"));
-  CHECK(cluster.master().dropped_handshakes == 998);  // later requests skip the handshake
-}
-
-TEST_CASE("a master that waits for the end of a ClientHello counts as one without TLS") {
-  Discovered cluster{false};
+TEST_CASE("a master that ignores the handshake gets no plain request") {
+  Discovered cluster;
   cluster.options.connect_timeout = Duration{200};
-  REQUIRE(cluster.subscribes());
-  CHECK(cluster.observer->status().fell_back_to_http);
-}
-
-TEST_CASE("the fallback ends when the master returns with TLS") {
-  Discovered cluster{true};
-  cluster.master().dropped_handshakes = 1'000;
-  REQUIRE(cluster.subscribes());
-  cluster.master().allows_downgrade = false;
-  cluster.observer->restart();
-  CHECK(cluster.until([&] { return !cluster.observer->status().fell_back_to_http; }));
+  int* handshakes = &cluster.master().dropped_handshakes;
+  SUBCASE("it closes the connection") {}
+  SUBCASE("it stays silent") {
+    handshakes = &cluster.master().stalled_handshakes;
+  }
+  *handshakes = 1'000;
+  REQUIRE(cluster.fails_with("mesos.https = false"));
+  REQUIRE(cluster.until([&] { return *handshakes <= 997; }));
+  *handshakes = 0;
+  CHECK(
+      cluster.until([&] { return cluster.observer->status().state == SessionState::subscribed; }));
+  CHECK(cluster.master().plain_connections == 0);
 }
 
 TEST_CASE("a configured scheme is final") {
-  Discovered cluster{true};
-  cluster.options.prefers_tls = false;
+  Discovered cluster;
+  cluster.options.implied_tls = false;
   SUBCASE("HTTP") {
     REQUIRE(cluster.subscribes());
     CHECK(cluster.master().sni.empty());
-    CHECK_FALSE(cluster.observer->status().fell_back_to_http);
+    CHECK(has_text(cluster.master().requests.at(0), "t0ken"));
   }
   SUBCASE("HTTPS") {
     cluster.options.zookeeper_https = true;
