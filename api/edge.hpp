@@ -153,8 +153,11 @@ struct Edge {
   std::vector<EdgeProblem> problems;
   std::vector<EdgeApp> apps;
   Omittable<RouteLookup> lookup = {};  // for the parameters `port`, `host` and `path`
+  /// The service ports that accept only clients in `edge.internal_networks`.
+  Omittable<std::vector<std::uint64_t>> internal_ports = {};
 };
 BOOST_DESCRIBE_STRUCT(Edge, (),
-                      (haproxy, certificates, shadowed, overrides, problems, apps, lookup))
+                      (haproxy, certificates, shadowed, overrides, problems, apps, lookup,
+                       internal_ports))
 
 }  // namespace muster::api

@@ -3,6 +3,8 @@
 
 #include "base/text.hpp"
 #include "config/readers.hpp"
+#include "config/values.hpp"
+#include "dns/core/access.hpp"
 #include "edge/core/label_syntax.hpp"
 
 namespace muster::config {
@@ -104,6 +106,28 @@ void read_ports(Section& edge, Config::Edge& out) {
   if (out.settings.addresses.empty()) out.settings.addresses.emplace_back(IpAddress::V4{});
 }
 
+void read_client_trust(Section& edge, edge::ClientTrust& out) {
+  const auto networks = [&edge](std::string_view key, std::vector<Prefix>& list, Help help) {
+    edge.each_text(key, "a network like \"10.0.0.0/8\" or a list of them", help,
+                   [&list](const std::string& text) -> Verdict {
+                     const auto prefix = Prefix::parse(text);
+                     if (prefix) list.push_back(*prefix);
+                     if (prefix || !is_prefix(text)) return prefix.has_value();
+                     return "expected a network like \"10.0.0.0/8\" with no host bits set, got \"" +
+                            text + '"';
+                   });
+  };
+  if (!edge.has("internal_networks")) out.internal_networks = dns::private_networks();
+  networks("internal_networks", out.internal_networks,
+           {"Clients that may use the [internal ports](../guides/edge.md#internal-ports). This "
+            "host and overlay networks always may",
+            "private networks"});
+  networks("trusted_proxies", out.trusted_proxies,
+           {"HTTP proxies whose [forwarding headers](../guides/edge.md#client-addresses) reach the "
+            "apps",
+            "none"});
+}
+
 void read_directories(Section& edge, Config::Edge& out) {
   std::filesystem::path directory = "/var/lib/muster/edge";
   edge.path("directory", directory,
@@ -166,6 +190,7 @@ void read_edge(Section edge, bool present, Config::Edge& out) {
                 "to them"});
   read_ports(edge, out);
   read_reserved_ports(edge, out.settings);
+  read_client_trust(edge, out.settings.trust);
   read_directories(edge, out);
   edge.one_text("acme_thumbprint", "the 43-character output of `muster-edge-certs --thumbprint`",
                 {"Thumbprint of the ACME account whose HTTP-01 challenges this node answers"},

@@ -196,9 +196,19 @@ lb::DriverConfig driver_config(const Config::Lb& config) {
           .check_only = true};
 }
 
+std::vector<Prefix> internal_networks(const Config& config) {
+  std::vector<Prefix> networks = config.edge.settings.trust.internal_networks;
+  for (const ContainerNetwork& overlay : config.networks.all) {
+    networks.push_back(overlay.subnet);
+    if (overlay.subnet6) networks.push_back(*overlay.subnet6);
+  }
+  return networks;
+}
+
 edge::EdgeOptions edge_options(const Config& config) {
   edge::EdgeOptions options = config.edge;
   options.settings.node_listeners = node_listeners(config);
+  options.settings.trust.internal_networks = internal_networks(config);
   options.permissions = edge::permissions_of(edge::haproxy_user(), options.settings.directory);
   return options;
 }

@@ -34,6 +34,8 @@ std::vector<lb::RequiredAddress> needed_addresses(const Config&);
 /// Returns a configuration with which a driver inspects the kernel without changing it.
 lb::DriverConfig driver_config(const Config::Lb&);
 
+/// Returns `edge.internal_networks` and the ranges of the overlay networks.
+std::vector<Prefix> internal_networks(const Config&);
 edge::EdgeOptions edge_options(const Config&);
 
 }  // namespace muster::config

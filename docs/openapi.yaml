@@ -796,6 +796,9 @@ paths:
           content:
             text/plain:
               schema: {type: string}
+        "403":
+          $ref: "#/components/responses/Error"
+          description: The client is not in `edge.internal_networks`.
         "503":
           $ref: "#/components/responses/Error"
           description: HAProxy does not respond.
@@ -822,6 +825,9 @@ paths:
           content:
             text/plain:
               schema: {type: string}
+        "403":
+          $ref: "#/components/responses/Error"
+          description: The client is not in `edge.internal_networks`.
         "404":
           $ref: "#/components/responses/Error"
           description: The query string is not `stats;csv`.
@@ -2391,6 +2397,10 @@ components:
         lookup:
           $ref: "#/components/schemas/RouteLookup"
           description: Present only with the parameter `port`.
+        internal_ports:
+          description: Service ports that accept only clients in `edge.internal_networks`. Omitted if there are none.
+          type: array
+          items: {type: integer}
 
     RouteLookup:
       description: What the ingress does with one request.

@@ -544,6 +544,8 @@ Reply HttpServer::Impl::plan_reply(const Parser& parser, const Connection& conne
   const auto accept = request[http::field::accept];
   reply.json = accepts_json({accept.data(), accept.size()});
   target->request.method = reply.head ? "HEAD" : "GET";
+  const auto client = connection.stream.socket().remote_endpoint(unknown);
+  if (!unknown) target->request.client = from_asio(client.address());
   try {
     reply.work = handler(target->request);
     if (!reply.work) reply.ready = text_response(404, "not found: unknown path");

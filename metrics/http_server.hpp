@@ -28,6 +28,7 @@ struct HttpRequest {
   /// at the end unless it is all there is.
   std::string path;
   std::map<std::string, std::string> query;  // of a key given twice, the first value
+  std::optional<IpAddress> client = {};      // unset if the connection has been reset
 };
 
 struct HttpResponse {

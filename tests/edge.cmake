@@ -28,6 +28,8 @@ muster_pytest("edge: muster-dev starts an ingress, where a route lasts until Mar
 muster_pytest("edge: hostile labels affect only their own app" e2e/edge/edge_hostile_labels_test.py)
 muster_pytest("edge: invalid, deleted and unwritable files do not interrupt the ingress" e2e/edge/edge_files_test.py)
 muster_pytest("edge: the operator's access rules apply, or their ports are closed" e2e/edge/edge_access_rules_test.py TIMED)
+muster_pytest("edge: outside clients cannot bypass a route or forge forwarding headers" e2e/edge/edge_clients_test.py)
+muster_pytest("edge: an ingress behind a trusted proxy upgrades and rolls back without a failed request" e2e/edge/edge_upgrade_test.py)
 muster_pytest("edge: moved routes, rejected certificates and the connection limit are reported" e2e/edge/edge_warnings_test.py)
 muster_pytest("edge: the self-test sends requests, and the statistics suit zdd.py" e2e/edge/edge_self_test_test.py)
 muster_pytest("edge: the cause of a failed reload or start is found and excluded" e2e/edge/edge_recovery_test.py)

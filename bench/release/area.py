@@ -26,6 +26,7 @@ class Comparison:
     workload: Callable[[Any, pathlib.Path], contextlib.AbstractContextManager[workloads.Sampler]]
     turns: int  # per round
     figures: dict[str, tuple[str, str]]
+    limits: dict[str, float] = dataclasses.field(default_factory=dict)  # by key, if stricter than RELEASE_TOLERANCE
 
     def row_id(self, key: str) -> str:
         return f"release.{self.name}.{key}"
@@ -40,7 +41,7 @@ COMPARISONS = [
     Comparison("start", workloads.large_start, 1, {"cpu": ("startup CPU, 100,000 tasks", "s"),
                                                   "dns": ("first DNS response from saved state, 100,000 tasks", "ms")}),
     Comparison("ingress", workloads.ingress_changes, 5, {"change": ("CPU per instance change", "µs")}),
-    Comparison("ingress", workloads.ingress_requests, 40, {"request": ("CPU per request", "µs")}),
+    Comparison("ingress", workloads.ingress_requests, 40, {"request": ("CPU per request", "µs")}, {"request": 1.05}),
     Comparison("cni", workloads.plugin, 20, {"add": ("attaching a container", "ms"), "del": ("detaching a container", "ms")}),
     Comparison("cni-flows", functools.partial(workloads.plugin, udp_flows=200_000), 2,
                {"del": ("detaching a container with 200,000 UDP flows", "ms")}),
@@ -65,7 +66,7 @@ def compare(bench: Any, comparison: Comparison, released: pathlib.Path) -> list[
     for key, (description, unit) in comparison.figures.items():
         ratios = verdict.ratios(own[key], peer[key])
         values = (f"{statistics.median(series[key]):,.2f} {unit}" for series in (own, peer))
-        rows.append(Row(comparison.row_id(key), description, *values, statistics.median(ratios), RELEASE_TOLERANCE,
+        rows.append(Row(comparison.row_id(key), description, *values, statistics.median(ratios), comparison.limits.get(key, RELEASE_TOLERANCE),
                         baseline=RELEASE_BASELINE, samples=ratios))
     return rows
 

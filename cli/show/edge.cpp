@@ -75,6 +75,11 @@ std::string show_edge_problems(const api::Edge& ingress) {
     add(route.label + " of " + route.by + " also applies to " + route.app +
         ", because their routes overlap");
   }
+  if (ingress.internal_ports.has_value()) {
+    add("service ports that accept only edge.internal_networks, unless a PORT label opens them: " +
+        join(*ingress.internal_ports, ", ",
+             [](std::uint64_t port) { return std::to_string(port); }));
+  }
   for (const api::EdgeProblem& problem : ingress.problems) {
     add((problem.app.empty() ? "" : problem.app + ": ") + problem.label + ' ' + problem.what);
   }

@@ -24,9 +24,11 @@
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/scheduler.hpp"
 #include "daemon/state/cluster_state.hpp"
+#include "dns/core/access.hpp"
 #include "edge/io/certificate_watch.hpp"
 #include "edge/io/config_directory.hpp"
 #include "edge/io/edge.hpp"
+#include "host/assigned_addresses.hpp"
 #include "host/port_owner.hpp"
 
 namespace muster::daemon {
@@ -41,6 +43,8 @@ constexpr Duration kFirstUpdateSettleTime{1'000};  // lets the first update be a
 /// A large delta is applied in slices, all within this time.
 constexpr Duration kConflictSearchTime{30'000};
 constexpr Duration kHealthPortRetry{5'000};
+/// Open to all clients and host names, because external load balancers request it.
+constexpr const char* kHealthCheckPath = "/_haproxy_health_check";
 
 /// The capability of publishing HAPROXY_ labels.
 constexpr std::string_view kLabelCapability = "edge";
@@ -49,6 +53,14 @@ constexpr std::string_view kLabelCapability = "edge";
 std::string public_name(const edge::PortRules& rules) {
   if (rules.hosts.empty()) return rules.port ? ':' + std::to_string(rules.port->number()) : "";
   return rules.hosts.front() + (rules.paths.empty() ? "" : rules.paths.front().text);
+}
+
+bool is_internal_client(const std::optional<IpAddress>& client,
+                        const std::vector<Prefix>& networks) {
+  if (!client) return false;
+  if (client->is_loopback() || dns::AccessList{networks}.allows(*client)) return true;
+  auto own = host::AssignedAddresses::read();
+  return own && own->interface_of(*client).has_value();
 }
 
 void report_moves(const edge::RouteMoves& moves, RecentChanges& changes) {
@@ -69,6 +81,7 @@ EdgeModule::EdgeModule(Runtime& runtime, ClusterState& state, GossipModule& goss
   const Config& config = runtime.config;
   if (!config.edge.enabled) return;
   edge::EdgeOptions options = config::edge_options(config);
+  internal_networks_ = options.settings.trust.internal_networks;
   options.find_app = [&scheduler](const FrameworkId& framework, const std::string& id) {
     return edge::ScheduledApp{scheduler.find_app(framework, id),
                               scheduler.is_suspended(framework, id),
@@ -136,10 +149,19 @@ void EdgeModule::poll() {
   if (edge_ != nullptr) {
     closed_rule_files_->Set(static_cast<double>(edge_->closed_rule_files().size()));
     certificates_->refresh();
+    update_internal_networks();
     update_knowledge();
   }
   update_dns_names();
   directory_.poll();
+}
+
+/// A reload of the configuration can add an overlay network.
+void EdgeModule::update_internal_networks() {
+  std::vector<Prefix> networks = config::internal_networks(runtime_.config);
+  if (networks == internal_networks_) return;
+  internal_networks_ = networks;
+  edge_->set_internal_networks(std::move(networks));
 }
 
 /// Reports to the ingress how complete the cluster state is.
@@ -212,7 +234,7 @@ void EdgeModule::add_health_listener(const Endpoint& endpoint) {
   metrics::HttpOptions options{.listen = endpoint,
                                .allowed_hosts = runtime_.config.metrics.allowed_hosts,
                                .machine_name = true,
-                               .any_host_paths = {"/_haproxy_health_check"}};
+                               .any_host_paths = {kHealthCheckPath}};
   options.allowed_hosts.push_back('.' + runtime_.config.dns.domain);
   auto server = std::make_unique<metrics::HttpServer>(
       runtime_.control(), runtime_.responses, std::move(options), runtime_.registry,
@@ -221,6 +243,9 @@ void EdgeModule::add_health_listener(const Endpoint& endpoint) {
 }
 
 Reply EdgeModule::handle_health_request(const Request& request) const {
+  if (request.path != kHealthCheckPath && !is_internal_client(request.client, internal_networks_)) {
+    return text_reply(403, "forbidden: the client is not in edge.internal_networks");
+  }
   if (request.path == "/haproxy" && request.has("stats;csv")) {
     return haproxy_stats_reply(*edge_, state_.view());
   }
@@ -228,8 +253,7 @@ Reply EdgeModule::handle_health_request(const Request& request) const {
     if (!edge_->status().responsive) return text_reply(503, "HAProxy is not responding");
     return text_reply(200, std::to_string(edge_->status().pid));
   }
-  if (request.path != "/_haproxy_health_check")
-    return text_reply(404, "not found: " + request.path);
+  if (request.path != kHealthCheckPath) return text_reply(404, "not found: " + request.path);
   if (!state_.is_complete() || !edge_->status().responsive) return text_reply(503, "not ready");
   if (certificates_->has_lost_certificates()) return text_reply(503, "certificates are missing");
   if (edge_->is_ready()) return text_reply(200, "ok");

@@ -81,6 +81,7 @@ class EdgeModule final : public Module {
   bool open_health_port(TaskGroup& tasks);
   asio::awaitable<void> serve_health_port(TaskGroup* tasks);
   Reply handle_health_request(const Request& request) const;
+  void update_internal_networks();
   void update_knowledge();
   void update_dns_names();
   std::string outdated_publisher() const;
@@ -97,6 +98,7 @@ class EdgeModule final : public Module {
   prometheus::Gauge* closed_rule_files_ = nullptr;
   std::vector<HealthListener> health_listeners_;
   std::string health_port_error_;
+  std::vector<Prefix> internal_networks_;  // as last passed to edge_
   std::vector<std::string> route_conflicts_;
   std::map<edge::AppPort, api::Diagnosis> route_errors_;
   TimePoint changed_at_{};  // of the last delta

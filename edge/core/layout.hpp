@@ -6,6 +6,7 @@
 #include <string>
 
 #include "edge/core/backends.hpp"
+#include "edge/core/internal_ports.hpp"
 #include "edge/core/routes.hpp"
 
 namespace muster::edge {
@@ -16,6 +17,7 @@ struct BackendDemand {
   std::size_t instances = 0;
   bool hsts = false;
   Availability availability = Availability::usable;
+  Audience audience = Audience::anyone;
   friend auto operator<=>(const BackendDemand&, const BackendDemand&) = default;
 };
 

@@ -1,6 +1,7 @@
 #include "edge/core/sections.hpp"
 
 #include <algorithm>
+#include <ranges>
 
 #include "base/text.hpp"
 #include "edge/core/passthrough.hpp"
@@ -41,16 +42,10 @@ std::string balance_of(const PortRules& rules) {
 }
 
 std::string access_lines(const PortRules& rules) {
-  std::string out;
-  const auto& allowed = rules.dedicated.allowed;
-  for (std::size_t i = 0; i < allowed.size(); ++i) {
-    if (i % kNetworksPerLine == 0)
-      out += (i == 0 ? "  acl" : "\n  acl") + std::string{" allowed src"};
-    out += ' ' + allowed[i].to_string();
-  }
-  if (allowed.empty()) return out;
-  return out + (rules.mode == Mode::http ? "\n  http-request deny unless allowed\n"
-                                         : "\n  tcp-request content reject unless allowed\n");
+  if (rules.dedicated.allowed.empty()) return {};
+  return source_acl_lines("allowed", rules.dedicated.allowed) +
+         (rules.mode == Mode::http ? "  http-request deny unless allowed\n"
+                                   : "  tcp-request content reject unless allowed\n");
 }
 
 /// Returns the rules that translate between external paths and the app's own paths.
@@ -75,6 +70,16 @@ std::string rewrite_lines(const PortRules& rules) {
 }
 
 }  // namespace
+
+std::string source_acl_lines(std::string_view name, const std::vector<Prefix>& networks) {
+  std::string out;
+  for (const auto& line : networks | std::views::chunk(kNetworksPerLine)) {
+    out.append("  acl ").append(name).append(" src");
+    for (const Prefix& network : line) out += ' ' + network.to_string();
+    out += '\n';
+  }
+  return out;
+}
 
 std::string listen_line(const IpAddress& address, const std::string& ports) {
   const std::string at = address.to_string();

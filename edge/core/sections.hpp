@@ -18,6 +18,9 @@ struct SectionText {
 /// `backend` is the name of the app's backend.
 SectionText section_text(const PortRules&, std::string_view backend);
 
+/// Returns the lines of an ACL that matches the clients in `networks`, or nothing without networks.
+std::string source_acl_lines(std::string_view name, const std::vector<Prefix>& networks);
+
 /// Returns "  bind 10.0.0.1:80" without a newline, so that options can follow.
 std::string listen_line(const IpAddress& address, const std::string& ports);
 

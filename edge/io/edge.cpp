@@ -80,6 +80,15 @@ void Edge::set_certificate_files(std::set<std::string> files) {
   controller_->timer_.cancel();
 }
 
+void Edge::set_internal_networks(std::vector<Prefix> networks) {
+  controller_->change_proxy([&proxy = controller_->proxy_, networks = std::move(networks)] {
+    MainSettings settings = proxy.settings();
+    settings.trust.internal_networks = networks;
+    proxy.set_settings(std::move(settings));
+  });
+  controller_->timer_.cancel();
+}
+
 // After a repair, the ports stay closed until HAProxy has loaded the rules.
 std::set<std::string> Edge::closed_rule_files() const {
   std::set<std::string> names;

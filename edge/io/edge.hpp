@@ -58,6 +58,8 @@ class Edge {
   void set_knowledge(ClusterKnowledge knowledge);
   /// Sets the files that an SSL_CERT label can refer to.
   void set_certificate_files(std::set<std::string> files);
+  /// Replaces ClientTrust::internal_networks. A change reloads HAProxy.
+  void set_internal_networks(std::vector<Prefix> networks);
   /// Runs until canceled, and leaves HAProxy running.
   boost::asio::awaitable<void> run();
 

@@ -274,6 +274,15 @@ def ingress_without_haproxy(api):
     api.expect(200, "/v1/edge")
 
 
+def outside_client(api):
+    address = "203.0.113.9"
+    api.cluster.run(2, "ip", "address", "replace", address, "dev", "lo", check=True)
+    api.cluster.run(1, "ip", "route", "replace", address, "via", "10.66.0.2", check=True)
+    for target in ("/haproxy?stats;csv", "/_haproxy_getpids"):
+        api.expect(403, target, "--interface", address, node=2, server=HEALTH_PORT)
+    api.cluster.run(2, "ip", "address", "delete", f"{address}/32", "dev", "lo", check=True)
+
+
 def wait_for_optional_keys(api):
     """Waits until the responses contain the keys that only traffic or problems produce."""
     cluster = api.cluster
@@ -395,7 +404,7 @@ def missing_state(api):
 
 
 # These are functions instead of cases, so that the coverage case can run those that were not selected.
-SCENARIOS = [ingress_without_haproxy, successful_requests, blocking_queries, conditional_requests, invalid_requests,
+SCENARIOS = [ingress_without_haproxy, outside_client, successful_requests, blocking_queries, conditional_requests, invalid_requests,
              drained_task, shadowed_app, unreachable_daemon, disabled_features, missing_state]
 
 

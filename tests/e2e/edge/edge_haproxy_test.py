@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import http.client
+import json
 import os
 import pathlib
 import socket
@@ -12,7 +13,7 @@ import time
 
 import pytest
 
-from testkit import MUSTER, ingress, wait_until
+from testkit import MUSTER, ingress, wait_until, web
 from testkit.ingress import EdgeNode, app_task
 from testkit.skips import require_release
 
@@ -161,6 +162,23 @@ def test_large_added_headers_fit_into_large_messages(node):
         assert (status, headers["Content-Security-Policy"], headers["X-A"], headers["X-Added-Length"]) == (200, policy, "a" * 1900, "2000")
         assert post_large_request("small")[0] == 200
     assert not node.reported()
+
+
+class HeaderEcho(ingress.Instance):
+    def do_GET(self):
+        self.respond(200, sorted(f"{name.lower()}: {text}" for name, text in self.headers.items() if name.lower().startswith("x-")))
+
+
+@pytest.mark.parametrize("rules", ["", "mode http\nhttp-request set-header X-Forwarded-Ssl off\n"], ids=["tcp", "http"])
+def test_no_client_is_a_trusted_proxy_by_default(node, rules):
+    (node.additions / "tcp.cfg").write_text(rules)
+    node.stream([app_task("web", 0, PORT="10001")], HeaderEcho)
+    node.start()
+    ingress.wait_for_app("web.test")
+    forged = {"Host": "web.test", "X-Forwarded-For": "10.1.1.1", "X-Forwarded-Proto": "https", "X-Forwarded-Ssl": "on"}
+    for port, added in {80: [], 10001: ["x-forwarded-ssl: off"] if rules else []}.items():
+        _, body = web.request(f"http://127.0.0.1:{port}/", forged)
+        assert json.loads(body) == ["x-forwarded-for: 127.0.0.1", f"x-forwarded-port: {port}", *added]
 
 
 def test_descriptor_cap_is_not_a_minimum(node):

@@ -58,7 +58,7 @@ class Node(EdgeNode):
     """An edge node that has a certificate for edge.test. Apps that use TLS have one for app.test."""
 
     def __init__(self):
-        super().__init__(CONFIG, edge_config="unfiltered_passthrough = true")
+        super().__init__(CONFIG, edge_config=f'unfiltered_passthrough = true\ntrusted_proxies = ["{NODE}"]')
         self.tasks, self.crashes = {}, []
         self.edge_pair, self.app_pair = self_signed("edge.test"), self_signed("app.test")
 

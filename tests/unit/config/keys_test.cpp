@@ -83,6 +83,8 @@ const std::vector<Key>& keys() {
       {"edge.ports", FIELD(edge.settings.ports), "20000-20010", edge},
       {"edge.address", FIELD(edge.settings.addresses), "10.0.0.1", edge},
       {"edge.reserved_ports", FIELD(edge.settings.reserved_ports), "2222-2223", edge},
+      {"edge.internal_networks", FIELD(edge.settings.trust.internal_networks), "10.0.0.0/8", edge},
+      {"edge.trusted_proxies", FIELD(edge.settings.trust.trusted_proxies), "10.0.0.0/29", edge},
       {"edge.directory", FIELD(edge.settings.directory), "/d", edge},
       {"edge.sockets", FIELD(edge.master_socket), "/s", edge},
       {"edge.certificates", FIELD(edge.crt_list), "/c", edge},

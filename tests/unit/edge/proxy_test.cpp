@@ -288,6 +288,99 @@ TEST_CASE("edge proxy: an app is found by its id, and a host that has one app by
             {"/two", node.proxy.placement_of({"/two", 1}).backend}});
 }
 
+namespace {
+
+/// Launches a task whose port labels are `own` without their prefix. Marathon assigns the service
+/// port 10000 + `number`.
+void launch(Cluster& cluster, const std::string& app, unsigned number, const Labels& own) {
+  Labels labels{{"HAPROXY_GROUP", "external"}};
+  for (const auto& [name, value] : own) labels["HAPROXY_0_" + name] = value;
+  Task task = task_of(app, number, labels);
+  task.app = Shared{MarathonApp{app, {port(static_cast<std::uint16_t>(10000 + number))}, labels}};
+  cluster.put(task);
+}
+
+/// Returns the apps whose service port the running HAProxy closes to outside clients.
+std::string internal_apps(Node& node) {
+  std::set<std::string> apps;
+  for (const auto& [backend, value] : node.haproxy.state().maps.at(std::string{kInternalMap})) {
+    apps.insert(node.proxy.owners().at(backend).app);
+  }
+  return join(apps, " ");
+}
+
+}  // namespace
+
+TEST_CASE("edge proxy: a service port that bypasses a path is internal unless a label opens it") {
+  const std::pair<Labels, bool> cases[] = {
+      {{}, true},
+      {{{"PORT", ""}}, true},
+      {{{"AUTH", "realm:user:saHW9GdxihkGQ"}}, true},
+      {{{"BIND_OPTIONS", "accept-proxy"}}, true},
+      {{{"FRONTEND_HEAD", "bind {bindAddr}:{servicePort}"}}, true},
+      {{{"FRONTEND_HEAD", "bind *:8000"}}, false},
+      {{{"PORT", "10001"}}, false},
+      {{{"BIND_ADDR", "*"}}, false},
+      {{{"BIND_ADDR", "10.0.0.1"}}, false},
+      {{{"SSL_CERT", "a.pem"}}, false},
+  };
+  for (auto [labels, is_internal] : cases) {
+    CAPTURE(labels.empty() ? std::string{} : labels.begin()->first + '=' + labels.begin()->second);
+    Cluster cluster;
+    Node node = started(cluster, 0);
+    labels["PATH"] = "/api";
+    launch(cluster, "/api", 1, labels);
+    node.reconcile(cluster.take());
+    node.reload();
+    CHECK(internal_apps(node) == (is_internal ? "/api" : ""));
+  }
+}
+
+TEST_CASE("edge proxy: a label makes a service port internal or opens it without a reload") {
+  Cluster cluster;
+  Node node = started(cluster, 0);
+  const auto relabel = [&](const Labels& labels) {
+    launch(cluster, "/api", 1, labels);
+    node.reconcile(cluster.take());
+    CHECK(node.proxy.reload_reason(node.haproxy.mark()).empty());
+    return internal_apps(node);
+  };
+  CHECK(relabel({{"VHOST", "a.org"}}).empty());
+  CHECK(relabel({{"VHOST", "a.org"}, {"PATH", "/api"}}) == "/api");
+  CHECK(relabel({{"VHOST", "a.org"}, {"PATH", "/api"}, {"PORT", "10001"}}).empty());
+}
+
+TEST_CASE("edge proxy: another app's password makes an app, its canary and its standby internal") {
+  Cluster cluster;
+  Node node = started(cluster, 0);
+  launch(cluster, "/wiki", 1, {{"VHOST", "wiki.a.org"}});
+  launch(cluster, "/canary", 2, {{"VHOST", "wiki.a.org"}, {"CANARY_PERCENT", "5"}});
+  launch(cluster, "/standby", 3, {{"VHOST", "wiki.a.org"}, {"BACKEND_WEIGHT", "-1"}});
+  launch(cluster, "/other", 4, {{"VHOST", "b.org"}});
+  launch(cluster, "/gate", 5, {{"VHOST", "*.a.org"}, {"REDIRECT_TO_HTTPS", "true"}});
+  node.reconcile(cluster.take());
+  CHECK(internal_apps(node).empty());
+  launch(cluster, "/gate", 5, {{"VHOST", "*.a.org"}, {"AUTH", "realm:user:saHW9GdxihkGQ"}});
+  node.reconcile(cluster.take());
+  CHECK(internal_apps(node) == "/canary /standby /wiki");
+  launch(cluster, "/gate", 5, {{"VHOST", "*.a.org"}});
+  node.reconcile(cluster.take());
+  CHECK(internal_apps(node).empty());
+}
+
+TEST_CASE("edge proxy: the lists of clients reload an HAProxy with only dedicated listeners") {
+  MainSettings settings;
+  settings.http = settings.https = 0;
+  std::set<std::string> digests;
+  const std::vector<Prefix> one{*Prefix::parse("10.0.0.1")};
+  const std::vector<Prefix> other{*Prefix::parse("10.0.0.2")};
+  for (const ClientTrust& trust : {ClientTrust{one, one}, {one, other}, {other, one}}) {
+    settings.trust = trust;
+    digests.insert(config_digest_of(main_config_text(settings, {{}, {}, {}, "digest"}, {})));
+  }
+  CHECK(digests.size() == 3);
+}
+
 TEST_CASE("edge proxy: an instance change takes a few commands and one small file") {
   Cluster cluster;
   Node node = started(cluster, 3);

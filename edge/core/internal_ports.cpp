@@ -1,0 +1,51 @@
+#include "edge/core/internal_ports.hpp"
+
+#include "edge/core/apps.hpp"
+
+namespace muster::edge {
+namespace {
+
+/// Returns the ports that another port's AUTH protects. Unlike Routes::overrides(), this includes
+/// their canaries and standbys, and the ports of the same app.
+std::set<AppPort> guarded_ports(const Routes& routes) {
+  std::set<AppPort> serving;
+  for (const auto& [key, route] : routes.paths()) {
+    if (!route.guard) continue;
+    serving.insert(route.to);
+    if (route.canary) serving.insert(route.canary->to);
+  }
+  if (serving.empty()) return serving;
+  std::set<AppPort> all = serving;
+  for (const Shadowed& route : routes.shadowed()) {
+    if (route.role != Shadowed::Role::outranked && serving.contains(route.winner)) {
+      all.insert(route.loser);
+    }
+  }
+  return all;
+}
+
+}  // namespace
+
+Audience audience_of(const PortRules& rules) {
+  const DedicatedSection& dedicated = rules.dedicated;
+  if (rules.has_listener_label || dedicated.bind_address || !dedicated.certificate.empty()) {
+    return Audience::anyone;
+  }
+  if (!rules.paths.empty()) return Audience::internal;
+  return dedicated.auth ? Audience::anyone : Audience::unless_guarded;
+}
+
+std::set<AppPort> internal_ports(const Apps& apps) {
+  const std::set<AppPort> guarded = guarded_ports(apps.routes());
+  std::set<AppPort> out;
+  for (const auto& [port, served] : apps.ports()) {
+    const Audience audience = audience_of(served.rules);
+    if (audience == Audience::internal ||
+        (audience == Audience::unless_guarded && guarded.contains(port))) {
+      out.insert(out.end(), port);
+    }
+  }
+  return out;
+}
+
+}  // namespace muster::edge
