@@ -159,10 +159,17 @@ struct Config {
     friend bool operator==(const Networks&, const Networks&) = default;
   };
   struct Policy {
-    std::string mode = "off";    // or "audit", "enforce"
+    std::string mode = "auto";   // or "off", "audit", "enforce"
     std::vector<Prefix> always;  // sources that may connect to every container
     bool default_deny = false;
     std::vector<std::string> egress_deny;
+
+    /// Returns true if the operator has chosen `audit` or `enforce`.
+    bool is_explicitly_on() const { return mode != "off" && mode != "auto"; }
+    /// Returns true if policy is on even in a cluster without policy labels.
+    bool is_always_on() const {
+      return is_explicitly_on() || (mode == "auto" && (default_deny || !egress_deny.empty()));
+    }
   };
   struct Docker {
     bool enabled = false;

@@ -6,8 +6,9 @@
 namespace muster::config {
 
 void read_policy(Section policy, Config::Policy& out) {
-  policy.choice("mode", {"off", "audit", "enforce"}, out.mode,
-                {.meaning = "[Network policy](../guides/policy.md): `off`, `audit` or `enforce`",
+  policy.choice("mode", {"auto", "off", "audit", "enforce"}, out.mode,
+                {.meaning = "[Network policy](../guides/policy.md): `off`, `audit` or `enforce`. "
+                            "`auto` is `off` until the first policy label, and then `enforce`",
                  .live = true});
   policy.each_text(
       "always", "addresses or networks without host bits, like \"10.0.0.0/29\"",

@@ -1,11 +1,11 @@
 muster_library(mesos::core
   HEADERS core/agent_state.hpp core/elements.hpp core/event.hpp core/hidden_tasks.hpp core/label_errors.hpp core/label_hints.hpp core/leader_monitor.hpp core/master_info.hpp core/master_state.hpp core/packed_task.hpp core/recordio.hpp core/snapshot.hpp core/snapshot_builder.hpp
     core/task_info.hpp core/task_labels.hpp core/vip_label.hpp core/zk_url.hpp core/zk_wire.hpp
-    core/pod_labels.hpp core/single_label.hpp core/canary_labels.hpp core/hidden_task_detector.hpp core/usage_summary.hpp
+    core/pod_labels.hpp core/policy_label_reader.hpp core/single_label.hpp core/canary_labels.hpp core/hidden_task_detector.hpp core/usage_summary.hpp
   SOURCES core/agent_state.cpp core/elements.cpp core/event.cpp core/label_errors.cpp core/label_hints.cpp core/leader_monitor.cpp core/master_info.cpp
     core/json_members.cpp core/master_state.cpp core/packed_task.cpp core/recordio.cpp core/snapshot.cpp core/snapshot_builder.cpp
     core/task_info.cpp core/task_json.cpp core/task_ports.cpp core/vip_label.cpp core/zk_url.cpp
-    core/zk_wire.cpp core/task_labels.cpp core/pod_labels.cpp core/single_label.cpp core/canary_labels.cpp
+    core/zk_wire.cpp core/task_labels.cpp core/pod_labels.cpp core/policy_label_reader.cpp core/single_label.cpp core/canary_labels.cpp
     core/hidden_task_detector.cpp core/usage_summary.cpp
   DEPENDS muster::base::json)
 

@@ -1,8 +1,8 @@
 muster_library(network::core
   HEADERS core/address_request.hpp core/addresses.hpp core/cni.hpp core/docker_containers.hpp core/container_dns.hpp core/container_file.hpp core/dcos_overlay.hpp core/json_fields.hpp core/node_file.hpp core/tunnel_plan.hpp
-    core/policy.hpp core/previous_ranges.hpp core/bgp.hpp core/bird_config.hpp core/direct_routes.hpp core/path_selector.hpp
+    core/new_containers.hpp core/policy.hpp core/previous_ranges.hpp core/bgp.hpp core/bird_config.hpp core/direct_routes.hpp core/path_selector.hpp
   SOURCES core/address_request.cpp core/addresses.cpp core/cni.cpp core/docker_containers.cpp core/container_dns.cpp core/container_file.cpp core/dcos_overlay.cpp core/json_fields.cpp core/node_file.cpp core/tunnel_plan.cpp
-    core/policy.cpp core/previous_ranges.cpp core/bgp.cpp core/bird_config.cpp core/direct_routes.cpp core/path_selector.cpp
+    core/new_containers.cpp core/policy.cpp core/previous_ranges.cpp core/bgp.cpp core/bird_config.cpp core/direct_routes.cpp core/path_selector.cpp
   DEPENDS muster::base Boost::json)
 
 muster_library(network::io

@@ -14,7 +14,7 @@ muster_test(daemon_test LABEL unit
     unit/daemon/publishers_test.cpp
     unit/daemon/saver_test.cpp unit/daemon/log_sink_test.cpp
     unit/daemon/health_test.cpp unit/daemon/policy_test.cpp unit/daemon/self_test_results_test.cpp
-    unit/daemon/policy_history_test.cpp unit/daemon/task_policy_test.cpp unit/daemon/gossip_wait_test.cpp
+    unit/daemon/policy_history_test.cpp unit/daemon/policy_mistakes_test.cpp unit/daemon/task_policy_test.cpp unit/daemon/gossip_wait_test.cpp
     unit/daemon/app_health_test.cpp unit/daemon/app_metrics_test.cpp unit/daemon/calls_test.cpp unit/daemon/diagnosis_test.cpp
     unit/daemon/listings_test.cpp unit/daemon/vip_feed_test.cpp
     unit/daemon/limits_page_test.cpp unit/daemon/client_waker_test.cpp

@@ -1,7 +1,7 @@
 muster_test(network_core_test LABEL unit PARSERS
   SOURCES unit/network/address_request_test.cpp unit/network/bgp_test.cpp unit/network/container_dns_test.cpp unit/network/container_labels_test.cpp
     unit/network/cni_test.cpp unit/network/dcos_overlay_test.cpp unit/network/files_test.cpp unit/network/tunnel_plan_test.cpp
-    unit/network/policy_test.cpp unit/network/previous_ranges_test.cpp unit/network/direct_routes_test.cpp unit/network/path_selector_test.cpp
+    unit/network/new_containers_test.cpp unit/network/policy_test.cpp unit/network/previous_ranges_test.cpp unit/network/direct_routes_test.cpp unit/network/path_selector_test.cpp
   DEPENDS muster::network::core)
 muster_fuzzer(network_bgp_fuzz muster::network::core)
 muster_fuzzer(network_cni_fuzz muster::network::core)
@@ -57,6 +57,7 @@ if(MUSTER_BPF)
 endif()
 
 muster_pytest("policy: containers stay closed through launches, restarts and damaged rules" e2e/policy/policy_test.py TIMED TIMEOUT 500)
+muster_pytest("policy: labels protect by default, also while a container starts" e2e/policy/policy_defaults_test.py)
 muster_pytest("policy: the kernel's verdicts match an independent model" e2e/policy/policy_model_test.py)
 muster_pytest("policy: a sample of callers keep their identity on every path" e2e/policy/policy_matrix_test.py)
 muster_pytest("policy: all callers keep their identity on every path" e2e/policy/policy_matrix_test.py LABELS long TIMEOUT 3000)

@@ -45,7 +45,7 @@ COMPARISONS = [
     Comparison("cni", workloads.plugin, 20, {"add": ("attaching a container", "ms"), "del": ("detaching a container", "ms")}),
     Comparison("cni-flows", functools.partial(workloads.plugin, udp_flows=200_000), 2,
                {"del": ("detaching a container with 200,000 UDP flows", "ms")}),
-    Comparison("tunnel", functools.partial(workloads.overlay, path="tunnel"), 20, traffic_figures("through the tunnel")),
+    Comparison("tunnel", functools.partial(workloads.overlay, path="tunnel"), 20, traffic_figures("through the tunnel"), limits={"connect": 1.03}),
     Comparison("direct", functools.partial(workloads.overlay, path="direct"), 20,
                traffic_figures("on direct routes") | {"latency": ("round trip on direct routes", "µs")}),
     Comparison("policy", functools.partial(workloads.overlay, path="policy"), 20, traffic_figures("with network policy")),

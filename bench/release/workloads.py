@@ -189,7 +189,9 @@ class ReleaseOverlay(policy.PolicyOverlay):
 @contextlib.contextmanager
 def overlay(bench: Any, programs: pathlib.Path, path: str) -> Iterator[Sampler]:
     with ReleaseOverlay(programs, OVERLAY_CONFIGS[path]) as cluster:
-        server, client = cluster.launch(cluster.nodes[0], "db", "db", "web"), cluster.launch(cluster.nodes[1], "web", "web")
+        # A label would turn policy on, even without a [policy] section.
+        server_labels, client_labels = (("db", "web"), ("web",)) if path == "policy" else ((), ())
+        server, client = cluster.launch(cluster.nodes[0], "db", *server_labels), cluster.launch(cluster.nodes[1], "web", *client_labels)
         cluster.wait_until_known(server, client)
         if path == "direct":
             routing.wait_for_direct_paths(*cluster.nodes)

@@ -254,9 +254,10 @@ Result<DockerSettings, std::string> read_settings(const SetupPlan& plan,
   return settings;
 }
 
-/// An audit counts too, because it must see the callers that enforcement would deny.
+/// An audit counts too, because it must see the callers that enforcement would deny. The
+/// default `auto` does not, because most clusters never use policy, and the change has a price.
 bool policy_covers_docker(const config::Config& config) {
-  return config.policy.mode != "off" &&
+  return config.policy.is_explicitly_on() &&
          std::ranges::any_of(config.networks.all, &ContainerNetwork::docker);
 }
 

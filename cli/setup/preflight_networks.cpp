@@ -87,7 +87,7 @@ void check_kernel_features(const Config& config, std::vector<PreflightResult>& f
   const network::NodeFile node = expected_node_file(config);
   require(network::overlay_requirements(*socket, node), Level::missing,
           "the overlay network cannot work on this kernel");
-  if (config.policy.mode != "off") {
+  if (config.policy.is_always_on()) {
     require(network::policy_requirements(*socket, node), Level::missing,
             "network policy cannot work on this kernel");
   }

@@ -17,7 +17,8 @@ std::string show_policy_modes(const api::Policy& policy) {
   std::map<std::string, api::Strings> nodes;
   for (const api::PolicyNode& node : policy.nodes) nodes[node.mode].push_back(node.node);
   if (nodes.size() == 1 && nodes.contains("off")) {
-    return "network policy is off, so all containers are open; set policy.mode to turn it on\n";
+    return "network policy is off, so all containers are open; the first MUSTER_GROUP label turns "
+           "it on, unless policy.mode is off\n";
   }
   Rows rows{{"MODE", "NODES"}};
   for (const auto& [mode, names] : nodes) rows.push_back({mode, some_of(names, kMaxNodesPerMode)});

@@ -25,7 +25,7 @@ constexpr Duration kDockerInspectInterval{5'000};
 }  // namespace
 
 bool DockerModule::follow_published_ports() {
-  if (!lb_.is_running() && runtime_.config.policy.mode == "off") return true;
+  if (!lb_.is_running() && !network_.has_policy()) return true;
   if (!netfilter_) {
     auto opened = netlink::Socket::open(NETLINK_NETFILTER);
     if (!opened) return false;
@@ -51,7 +51,7 @@ void DockerModule::follow_bridge_ports() {
   const Config& config = runtime_.config;
   std::vector<std::string> filtered;
   for (const ContainerNetwork& network : config.networks.all) {
-    if (network.docker && config.policy.mode != "off") filtered.push_back(network.name);
+    if (network.docker && network_.has_policy()) filtered.push_back(network.name);
   }
   // A filtered bridge needs hairpin mode, too. So does a container whose own VIP bypasses the
   // proxy.
@@ -104,7 +104,7 @@ asio::awaitable<void> DockerModule::inspect(CheckRun& run) {
   const Config& config = runtime_.config;
   host::DockerExpectations expected{.dns_address = config.docker.dns_address,
                                     .networks = network_.node_file().networks,
-                                    .has_policy = config.policy.mode != "off"};
+                                    .has_policy = network_.has_policy()};
   auto find = [expected = std::move(expected), is_set_up = config.docker.enabled] {
     auto problems = host::find_docker_problems(expected);
     if (is_set_up && host::is_docker_restart_pending()) {

@@ -374,16 +374,10 @@ void NetworkModule::apply() {
   state_.direct.add_to(spec, *members_, state_.overlay ? &state_.overlay->status() : nullptr);
   // Until the first check, the previous run's refusal stays in effect.
   const bool checked = state_.overlay != nullptr && state_.overlay->status().containers;
-  const std::string refusal = checked ? state_.overlay->status().refusal : node_file_.refusal;
-  node_file_ = spec.node;
-  node_file_.refusal = refusal;
-  add_policy_settings(config_, node_file_);
-  write_files();
-  if (listener_) listener_();
+  network::NodeFile file = spec.node;
+  file.refusal = checked ? state_.overlay->status().refusal : node_file_.refusal;
   dns_.set_ranges(ranges());
-  lb::forward::OverlayTraffic traffic = state_.traffic();
-  traffic.policy = policy_scope(node_file_);
-  lb_.set_overlay(std::move(traffic));
+  set_node_file(std::move(file));
   if (state_.overlay == nullptr) {
     state_.overlay =
         std::make_unique<network::Overlay>(runtime_.control(), [this] { dirty_ = true; });
@@ -392,6 +386,35 @@ void NetworkModule::apply() {
   metrics_->update(state_, spec.plan.members);
   state_.overlay->set_desired(std::move(spec));
   serve_dns();
+}
+
+/// Adds the policy settings, and passes the file to everything that depends on them.
+void NetworkModule::set_node_file(network::NodeFile file) {
+  PolicyLabelUse use = label_use_;
+  // Mesos does not report the containers of other runtimes.
+  if (state_.overlay != nullptr && state_.overlay->status().containers) {
+    use.has_labels = use.has_labels || std::ranges::any_of(*state_.overlay->status().containers,
+                                                           &network::LocalContainer::has_group);
+  }
+  set_policy_settings(config_, use, node_file_, file);
+  node_file_ = std::move(file);
+  write_files();
+  if (listener_) listener_();
+  lb::forward::OverlayTraffic traffic = state_.traffic();
+  traffic.policy = policy_scope(node_file_);
+  lb_.set_overlay(std::move(traffic));
+}
+
+void NetworkModule::set_policy_label_use(PolicyLabelUse use) {
+  if (use == label_use_) return;
+  label_use_ = std::move(use);
+  // Before the first apply(), the node file is that of the previous run.
+  if (state_.overlay != nullptr && !stopped_) set_node_file(node_file_);
+}
+
+network::PolicyMode NetworkModule::policy_mode() const {
+  return network::parse_policy_mode(config_.policy.mode)
+      .value_or(state_.is_configured() ? node_file_.policy_mode : network::PolicyMode::off);
 }
 
 /// Selects one path to probe for each other node, once the tunnel is up.

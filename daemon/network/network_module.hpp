@@ -15,6 +15,7 @@
 #include "daemon/network/container_settings.hpp"
 #include "daemon/network/network_metrics.hpp"
 #include "daemon/network/overlay_state.hpp"
+#include "daemon/policy/label_counter.hpp"
 #include "daemon/runtime.hpp"
 
 namespace muster::daemon {
@@ -51,6 +52,11 @@ class NetworkModule final : public Module, private ShardOwner {
   const cluster::SubnetMap& allocations() const noexcept { return *allocations_; }
   /// Calls `listener` whenever the node file, the allocations or the members may have changed.
   void set_listener(std::function<void()> listener) { listener_ = std::move(listener); }
+  /// Returns the mode that `policy.mode` has at present.
+  network::PolicyMode policy_mode() const;
+  bool has_policy() const { return policy_mode() != network::PolicyMode::off; }
+  /// Updates the node file if the use has changed, which may turn policy on.
+  void set_policy_label_use(PolicyLabelUse use);
 
  private:
   using MemberList = std::shared_ptr<const std::vector<Member>>;
@@ -72,6 +78,7 @@ class NetworkModule final : public Module, private ShardOwner {
   bool has_agent(const IpAddress& address) const;
   void log_lost_subnets(const cluster::SubnetMap& before);
   void apply();
+  void set_node_file(network::NodeFile file);
   void update_probed_paths(const network::TunnelInput& input, const network::TunnelPlan& plan);
   void serve_dns();
   void write_files();
@@ -103,6 +110,7 @@ class NetworkModule final : public Module, private ShardOwner {
 
   network::NodeFile node_file_;  // the latest contents for node.json; initially the previous run's
   network::NodeFile written_;
+  PolicyLabelUse label_use_;
   bool saved_ = true;  // the allocations are saved or being saved
   BackgroundJob write_job_{runtime_.control()};
   bool write_pending_ = false;  // the files changed during a write

@@ -3,7 +3,11 @@
 #include <set>
 #include <utility>
 
+#include "base/problems.hpp"
 #include "base/task_identity.hpp"
+#include "base/task_label_networks.hpp"
+#include "base/text.hpp"
+#include "daemon/health/health.hpp"
 #include "network/core/addresses.hpp"
 
 namespace muster::daemon {
@@ -21,6 +25,10 @@ std::optional<ClosedContainer> closed_by_labels(const LocalPolicy& local,
         "give the containers of a pod one MUSTER_GROUP, or kill the task that no longer runs");
   }
   if (file.group.empty()) return std::nullopt;
+  if (const std::string_view label = unknown_label_of(file.group); !label.empty()) {
+    return closed("its unknown label " + in_quotes(label) + " may be a misspelled policy label",
+                  "correct or remove the label");
+  }
   if (!network::has_labels_in_doubt(file)) {
     const bool lacks_group = file.group == network::kClosedGroup;
     const auto policy = network::parse_policy(lacks_group ? "" : file.group, file.allow);
@@ -77,6 +85,23 @@ std::vector<std::string> describe_closed_containers(const LocalPolicy& local) {
     if (tasks.empty()) messages.insert("container " + closed.address.to_string() + explanation);
   }
   return {messages.begin(), messages.end()};
+}
+
+std::string describe_held_containers(const LocalPolicy& local) {
+  std::vector<std::string> addresses;
+  for (const IpAddress& address : local.denied_while_held) addresses.push_back(address.to_string());
+  if (addresses.empty() || !local.enforces({})) return {};
+  const std::set<std::string> apps = local.index.waiting_apps();
+  const std::string failure =
+      "the new containers at " + some_of(addresses, kMaxListed) + " deny their callers, because ";
+  if (apps.empty()) {
+    return failure +
+           "they may have policy labels, and this node has no recent state from Mesos; "
+           "restore its connection to the master or the publisher";
+  }
+  return failure + "they may belong to " +
+         some_of(std::vector<std::string>{apps.begin(), apps.end()}, kMaxListed) +
+         ", whose policy labels apply once Mesos reports the task as running; check its launch";
 }
 
 }  // namespace muster::daemon

@@ -22,5 +22,8 @@ std::optional<ClosedContainer> find_closed_container(const LocalPolicy& local,
 std::vector<ClosedContainer> closed_containers(const LocalPolicy& local);
 /// Returns a problem for each app that has a closed container.
 std::vector<std::string> describe_closed_containers(const LocalPolicy& local);
+/// Returns a problem if held containers have denied callers, or else an empty string. Being held is
+/// part of an ordinary launch, and no problem in itself.
+std::string describe_held_containers(const LocalPolicy& local);
 
 }  // namespace muster::daemon

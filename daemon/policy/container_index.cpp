@@ -5,22 +5,14 @@
 #include <utility>
 
 #include "base/app_name.hpp"
-#include "base/container_network.hpp"
 #include "base/marathon_id.hpp"
 #include "base/policy_labels.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
 #include "daemon/policy/task_policy.hpp"
-#include "network/core/addresses.hpp"
 
 namespace muster::daemon {
 namespace {
-
-/// Also covers the subnets of other nodes.
-bool is_docker_address(const network::NodeNetwork& network, const IpAddress& address) {
-  constexpr std::uint32_t kUpperHalf = 1U << (31U - kNodeSubnetLength);
-  return network.docker && (network::v4_to_number(network::embedded_v4(address)) & kUpperHalf) != 0;
-}
 
 bool may_yield_address(const Task& task) {
   return task.state == TaskState::killing && !is_pod_task(task.id);
@@ -98,7 +90,9 @@ void ContainerIndex::add(const IpAddress& address, const network::NodeNetwork& n
     }
   }
   if (is_local(task) || network::is_plugin_address(node_, address)) {
-    if (scope.empty()) container.task_labels = task_labels_of(task);
+    if (scope.empty() || is_docker_task(task, network)) {
+      container.task_labels = task_labels_of(task, scope);
+    }
     // Such a task without labels is either the rest of a pod or the next owner of the address. It
     // is closed if it keeps the previous labels without default deny, and loses them with it.
     const bool drops_labels = node_.policy_default_deny && !has_group_label(*task.edge_labels) &&
@@ -180,6 +174,34 @@ void ContainerIndex::apply(const Change<Task>& change, TimePoint now,
   } else {
     labeled_.erase(key);
   }
+  track_waiting(key, runs ? change.after : nullptr);
+}
+
+void ContainerIndex::track_waiting(const TaskKey& key, const std::shared_ptr<const Task>& task) {
+  if (task != nullptr && (task->addresses.empty() || task->host_down) &&
+      has_group_label(*task->edge_labels) && is_local(*task) &&
+      !task_label_networks(*task).empty()) {
+    waiting_.insert_or_assign(key, task);
+    has_local_changes_ = true;
+  } else if (waiting_.erase(key) > 0) {
+    has_local_changes_ = true;
+  }
+}
+
+network::WaitingTasks ContainerIndex::waiting_tasks() const {
+  network::WaitingTasks waiting;
+  for (const auto& [key, task] : waiting_) {
+    waiting.addresses.insert(task->addresses.begin(), task->addresses.end());
+    if (!task->addresses.empty()) continue;
+    for (const std::string_view name : task_label_networks(*task)) waiting.networks.emplace(name);
+  }
+  return waiting;
+}
+
+std::set<std::string> ContainerIndex::waiting_apps() const {
+  std::set<std::string> apps;
+  for (const auto& entry : waiting_) apps.insert(app_id_of(*entry.second));
+  return apps;
 }
 
 const ContainerIndex::Container* ContainerIndex::find(const IpAddress& address) const {

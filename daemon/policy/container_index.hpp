@@ -11,6 +11,7 @@
 
 #include "base/cluster_delta.hpp"
 #include "base/time.hpp"
+#include "network/core/new_containers.hpp"
 #include "network/io/policy/policy_table.hpp"
 
 namespace muster::daemon {
@@ -25,7 +26,7 @@ class ContainerIndex {
     std::string group;  // empty if it has none
     bool host_down = false;
     bool has_conflict = false;              // its tasks' labels conflict, so it is closed
-    network::TaskLabels task_labels = {};   // only on this node, and without network labels
+    network::TaskLabels task_labels = {};   // only on this node
     std::vector<Port> declared_ports = {};  // only on this node
     std::shared_ptr<const network::RemoteContainer> remote = {};  // see remote_container()
   };
@@ -51,6 +52,10 @@ class ContainerIndex {
   network::RemoteChanges consume_remote_changes() { return std::exchange(remote_changes_, {}); }
   /// Returns the labels of this node's tasks if they may have changed since the last call.
   std::optional<network::TaskLabelsByAddress> consume_task_labels();
+  /// Changes only when consume_task_labels() has a result.
+  network::WaitingTasks waiting_tasks() const;
+  /// Returns the IDs of the apps of waiting_tasks().
+  std::set<std::string> waiting_apps() const;
   bool has_group(const std::string& group) const { return group_sizes_.contains(group); }
   /// Returns true if some containers are ignored because there are too many groups.
   bool exceeds_group_limit() const noexcept { return !ignored_.empty(); }
@@ -65,6 +70,7 @@ class ContainerIndex {
   void add(const IpAddress& address, const network::NodeNetwork& network);
   void add_local(const Task& task, const IpAddress& address, Container& container);
   void remove(const IpAddress& address);
+  void track_waiting(const TaskKey& key, const std::shared_ptr<const Task>& task);
 
   network::NodeFile node_;
   std::set<IpAddress> own_addresses_;
@@ -78,6 +84,7 @@ class ContainerIndex {
   network::RemoteChanges remote_changes_;
   bool has_local_changes_ = true;
   std::map<TaskKey, LabeledTask> labeled_;
+  std::map<TaskKey, std::shared_ptr<const Task>> waiting_;
 };
 
 }  // namespace muster::daemon

@@ -7,6 +7,7 @@
 #include "base/policy_labels.hpp"
 #include "base/problems.hpp"
 #include "base/task_identity.hpp"
+#include "base/task_label_networks.hpp"
 #include "base/text.hpp"
 #include "daemon/policy/closed_containers.hpp"
 #include "daemon/policy/task_policy.hpp"
@@ -30,10 +31,22 @@ network::Caller caller_at(const LocalPolicy& local, const IpAddress& address) {
   return network::identify_caller(local.settings, address, std::move(group));
 }
 
+/// Docker's IPv6 addresses do not contain the IPv4 address, so `address` may be IPv6 here. The
+/// group must stay empty, because policy_of() would derive an interface name from that address.
+network::ContainerFile unreported_docker_container(const IpAddress& address) {
+  return {{}, std::string{network::kDockerContainer}, {}, address, {}, {}, {}};
+}
+
 /// Returns the local container at an address. Default deny also covers the Docker containers that
 /// Mesos has not reported.
 std::optional<network::ContainerFile> container_at(const LocalPolicy& local,
                                                    const IpAddress& address) {
+  if (local.is_held(address)) {
+    const network::ContainerFile* const file = local.find_container(address);
+    network::ContainerFile held = file != nullptr ? *file : unreported_docker_container(address);
+    held.is_held = true;
+    return held;
+  }
   if (const auto* file = local.find_container(address)) return *file;
   if (local.closed_without_file.contains(address)) {
     network::ContainerFile lost{{}, {}, {}, network::embedded_v4(address), {}, {}, {}};
@@ -46,9 +59,7 @@ std::optional<network::ContainerFile> container_at(const LocalPolicy& local,
       network::is_plugin_address(node, address) || local.settings.own.contains(address)) {
     return std::nullopt;
   }
-  // Docker's IPv6 addresses do not contain the IPv4 address, so `address` may be IPv6 here. The
-  // group must stay empty, because policy_of() would derive an interface name from that address.
-  return {{{}, std::string{network::kDockerContainer}, {}, address, {}, {}, {}}};
+  return unreported_docker_container(address);
 }
 
 struct LocalDestination {
@@ -107,8 +118,11 @@ std::optional<IpAddress> arriving_source(const LocalPolicy& local, const Verdict
 
 std::string denial_reason(const LocalPolicy& local, const network::Policy& policy,
                           const network::Caller& caller) {
-  if (policy.group.empty())
-    return "the container has no MUSTER_GROUP, so it is closed by policy.default_deny";
+  if (policy.group.empty()) {
+    return local.settings.node.policy_default_deny
+               ? "the container has no MUSTER_GROUP, so it is closed by policy.default_deny"
+               : "a new container is closed while it may belong to a task with policy labels";
+  }
   const ContainerIndex::Container* const reported = local.index.find(caller.address);
   std::string who = "a caller without a group";
   if (caller.group == network::kClosedGroup || (reported != nullptr && reported->has_conflict)) {
@@ -235,7 +249,7 @@ std::vector<std::string> groups_of(const LocalPolicy& local, const Task& task) {
 /// Returns a message if network labels override the task's own labels, or else an empty string.
 std::string task_label_error(const Task& task) {
   const network::TaskLabels own = task_labels_of(task);
-  if (own == network::TaskLabels{}) return {};
+  if (own == network::TaskLabels{} || !unknown_label_of(own.group).empty()) return {};
   const auto policy = network::parse_policy(own.group, own.allow);
   const std::string prefix = group_key("");
   for (const auto& [key, group] : *task.edge_labels) {
@@ -258,6 +272,15 @@ const network::ContainerFile* LocalPolicy::find_container(const IpAddress& addre
     return file.address == address || file.address6 == address;
   });
   return found == containers->end() ? nullptr : &*found;
+}
+
+bool LocalPolicy::is_held(const IpAddress& address) const {
+  const network::ContainerFile* const file = find_container(address);
+  if (settings.node.policy_default_deny || (file != nullptr && !file->group.empty())) return false;
+  if (file != nullptr && file->is_held) return true;
+  return !admitted.contains(address) && !settings.own.contains(address) &&
+         std::ranges::any_of(network::held_docker_subnets(settings.node, address.family()),
+                             [&address](const Prefix& subnet) { return subnet.contains(address); });
 }
 
 std::string LocalPolicy::app_at(const IpAddress& address) const {
@@ -365,8 +388,9 @@ std::vector<std::string> LocalPolicy::unprotected_apps(TimePoint now) const {
   for (const network::ContainerFile& file : *containers) {
     if (!is_proxied(*this, file.address) || !policy_of(settings.node, file)) continue;
     messages.insert("app " + app_id_at(file.address) +
-                    " is not protected: Docker's userland proxy exposes its host ports; run `sudo "
-                    "muster docker install`, and restart Docker and the app");
+                    " is not protected: Docker's userland proxy exposes its host ports; " +
+                    (settings.node.policy_auto ? "set policy.mode to enforce, " : "") +
+                    "run `sudo muster docker install`, and restart Docker and the app");
   }
   for (const auto& [key, labeled] : index.labeled_local_tasks()) {
     const Task& task = *labeled.task;
@@ -389,10 +413,7 @@ std::vector<std::string> LocalPolicy::unprotected_apps(TimePoint now) const {
     const char* const cause =
         !has_file ? "it has no address in an overlay network; attach it to one"
         : task.edge_labels->contains(group_key(""))
-            ? "its MUSTER_GROUP is empty, or the publisher is older than 0.4.0 and omits task "
-              "labels; set the label, or upgrade that node"
-        : !network::is_plugin_address(settings.node, *open)
-            ? "Docker tasks ignore network labels; set MUSTER_GROUP and MUSTER_ALLOW as task labels"
+            ? "it has no MUSTER_GROUP; set the label"
             : "one of its networks has no valid MUSTER_GROUP, or it started before the "
               "node's upgrade; check its labels and restart it";
     messages.insert("app " + app_id_of(task) + " is not protected: " + cause);

@@ -33,8 +33,12 @@ struct LocalPolicy {
   std::set<IpAddress> closed_without_file = {};
   std::vector<host::DockerPort> docker_ports = {};  // without those on loopback
   bool filters_bridges = true;                      // the kernel has br_netfilter
+  std::set<IpAddress> admitted = {};                // see admitted_docker_addresses()
+  std::set<IpAddress> denied_while_held = {};       // the held containers that have had callers
 
   const network::ContainerFile* find_container(const IpAddress& address) const;
+  /// Returns true if the address is closed only because its container may have task labels.
+  bool is_held(const IpAddress& address) const;
   /// Returns the address itself if no task has it.
   std::string app_at(const IpAddress& address) const;
   /// The same, but returns the app's ID instead of its task name.

@@ -81,7 +81,7 @@ HttpResponse policy_response(const NodeResponses& responses, const std::string& 
   if (app.empty()) return json_response(api::to_json(policy));
   if (policy.apps.empty()) {
     return text_response("no protected app is named " + in_quotes(app) +
-                             "; to observe an app, set policy.mode and give its network the labels "
+                             "; to observe an app, give its network the labels "
                              "MUSTER_GROUP and MUSTER_ALLOW=audit\n",
                          404);
   }

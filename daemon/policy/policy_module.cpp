@@ -38,6 +38,9 @@ constexpr Duration kPolicyRepairNotice{60'000};
 /// A replaced Docker container is closed until Mesos reports it, which takes less than this.
 constexpr Duration kClosedTaskDelay{10'000};
 
+/// Three of the master's heartbeats. An older state may be missing a task that is starting.
+constexpr Duration kRecentStateAge{45'000};
+
 /// Returns true if every address has the same network and owner under both node files.
 bool has_same_ranges(const network::NodeFile& a, const network::NodeFile& b) {
   return std::ranges::equal(a.networks, b.networks, [](const auto& x, const auto& y) {
@@ -46,8 +49,8 @@ bool has_same_ranges(const network::NodeFile& a, const network::NodeFile& b) {
   });
 }
 
-std::string_view mode_capability(const Config::Policy& policy) {
-  return policy.mode == "enforce" ? kEnforcingCapability : kAuditingCapability;
+std::string_view mode_capability(network::PolicyMode mode) {
+  return mode == network::PolicyMode::enforce ? kEnforcingCapability : kAuditingCapability;
 }
 
 std::string settings_capability(const Config::Policy& policy) {
@@ -90,7 +93,7 @@ std::vector<std::string> describe_open_nodes(const std::vector<Member>& members)
   }
   if (!disabled.empty()) {
     found.push_back("containers on " + some_of(disabled, kMaxListed) +
-                    " are open because policy.mode is off there");
+                    " are open because policy is off there; set policy.mode as on this node");
   }
   return found;
 }
@@ -104,7 +107,9 @@ PolicyModule::PolicyModule(Runtime& runtime, const ClusterState& cluster, Gossip
       gossip_{gossip},
       network_{network},
       edge_{edge},
-      may_have_table_{network.node_file().policy_mode != network::PolicyMode::off} {
+      may_have_table_{network.node_file().policy_mode != network::PolicyMode::off},
+      was_auto_{network.node_file().policy_auto},
+      previous_task_label_networks_{network.node_file().policy_task_label_networks} {
   advertise();
   network.set_listener([this] { configure(); });
   queries.add_call_source([this] {
@@ -118,9 +123,11 @@ PolicyModule::PolicyModule(Runtime& runtime, const ClusterState& cluster, Gossip
 /// Docker's bridges, whose addresses would belong to containers on a node without them.
 void PolicyModule::advertise() {
   std::string words{kCapabilities};
-  if (const Config::Policy& policy = runtime_.config.policy; policy.mode != "off") {
-    words.append(" ").append(kFilteringCapability).append(" ").append(mode_capability(policy));
-    words.append(" ").append(settings_capability(policy));
+  advertised_mode_ = network_.policy_mode();
+  if (advertised_mode_ != network::PolicyMode::off) {
+    words.append(" ").append(kFilteringCapability);
+    words.append(" ").append(mode_capability(advertised_mode_));
+    words.append(" ").append(settings_capability(runtime_.config.policy));
   }
   if (runtime_.config.edge.enabled) words.append(" ").append(kIngressCapability);
   const std::size_t limit = gossip::kMaxMetadataText -
@@ -152,6 +159,15 @@ bool PolicyModule::has_current_state() const {
   return cluster_.delivered_complete() && confirmed_by_mesos_;
 }
 
+bool PolicyModule::has_recent_state() const {
+  return has_current_state() && Clock::now() - cluster_.confirmed_at() < kRecentStateAge;
+}
+
+/// Mode `auto` stays on after the last label is gone. Nodes that join later then have it off.
+bool PolicyModule::is_needed() const {
+  return runtime_.config.policy.is_always_on() || labels_.use(true).has_labels;
+}
+
 bool PolicyModule::knows_all_nodes() const {
   return Clock::now() - runtime_.started >= kPolicyJoinTime;
 }
@@ -165,6 +181,7 @@ network::PolicyEnforcer::Settings PolicyModule::current_settings() const {
   if (settings.node.policy_mode == network::PolicyMode::off) return settings;
   settings.directory = (runtime_.config.state.directory / network::kStateSubdirectory).string();
   settings.containers_complete = has_current_state();
+  settings.has_recent_tasks = has_recent_state();
   settings.nodes_complete = knows_all_nodes();
   add_node_addresses(settings);
   return settings;
@@ -242,12 +259,15 @@ void PolicyModule::update_ingress(const network::PolicyEnforcer::Settings& setti
 void PolicyModule::configure() {
   network::PolicyEnforcer::Settings settings = current_settings();
   const bool is_on = settings.node.policy_mode != network::PolicyMode::off;
-  if (is_on ? local_ && local_->settings == settings : !may_have_table_) return;
+  const bool leaves_auto =
+      std::exchange(was_auto_, settings.node.policy_auto) && !settings.node.policy_auto;
+  if (is_on ? local_ && local_->settings == settings : !may_have_table_ && !leaves_auto) return;
   const bool was_on = std::exchange(may_have_table_, is_on);
   update_ingress(settings);
   if (enforcer_ == nullptr) {
     enforcer_ = std::make_unique<network::PolicyEnforcer>(
-        runtime_.control(), [this](const auto& report) { on_report(report); }, was_on);
+        runtime_.control(), [this](const auto& report) { on_report(report); }, was_on,
+        previous_task_label_networks_);
   }
   if (!local_ || local_->settings.node.policy_mode != settings.node.policy_mode) {
     spdlog::info("policy: the mode is {}", to_string(settings.node.policy_mode));
@@ -265,14 +285,17 @@ void PolicyModule::configure() {
     return enforcer_->configure(std::move(settings));
   }
   LocalPolicy rebuilt{settings, ContainerIndex{settings.node, settings.own}};
-  if (local_) rebuilt.containers = local_->containers;  // the next report is up to a second away
+  if (local_) {  // the next report is up to a second away
+    rebuilt.containers = local_->containers;
+    rebuilt.admitted = local_->admitted;
+  }
   local_.emplace(std::move(rebuilt));
   const TimePoint now = Clock::now();
   network::MembershipChanges unused;
   for (const auto& entry : cluster_.view().tasks()) {
     local_->index.apply({nullptr, entry.second}, now, unused);
   }
-  enforcer_->set_task_labels(*local_->index.consume_task_labels());
+  enforcer_->set_task_labels(*local_->index.consume_task_labels(), local_->index.waiting_tasks());
   (void)local_->index.consume_remote_changes();
   enforcer_->configure(std::move(settings), local_->index.remote_members(),
                        local_->index.protected_remote_containers());
@@ -291,20 +314,28 @@ void PolicyModule::track_labeled_tasks(const ClusterDelta& delta) {
 
 void PolicyModule::apply(const ClusterDelta& delta) {
   track_labeled_tasks(delta);
-  if (!local_) return;
+  if (local_) update_enforcer(delta);
+  for (const Change<Task>& change : delta.tasks) labels_.apply(change);
+  network_.set_policy_label_use(labels_.use(has_current_state()));
+}
+
+void PolicyModule::update_enforcer(const ClusterDelta& delta) {
   const TimePoint now = Clock::now();
   network::MembershipChanges changes;
   for (const Change<Task>& change : delta.tasks) local_->index.apply(change, now, changes);
   network::RemoteChanges remote = local_->index.consume_remote_changes();
   if (!changes.empty() || !remote.empty()) enforcer_->update(std::move(changes), std::move(remote));
   if (auto labels = local_->index.consume_task_labels()) {
-    enforcer_->set_task_labels(*std::move(labels));
+    enforcer_->set_task_labels(*std::move(labels), local_->index.waiting_tasks());
   }
 }
 
 void PolicyModule::poll() {
   track_confirmation();
+  network_.set_policy_label_use(labels_.use(has_current_state()));
+  if (advertised_mode_ != network_.policy_mode()) advertise();
   if (local_ && (local_->settings.containers_complete != has_current_state() ||
+                 local_->settings.has_recent_tasks != has_recent_state() ||
                  local_->settings.nodes_complete != knows_all_nodes())) {
     configure();
   }
@@ -315,6 +346,19 @@ void PolicyModule::track_closed_containers(TimePoint now) {
   for (const ClosedContainer& closed : closed_containers(*local_)) {
     closed_since_[closed.address] = previous.try_emplace(closed.address, now).first->second;
   }
+}
+
+void PolicyModule::track_held_containers(const network::PolicyEnforcer::Report& report) {
+  for (const auto& [denial, packets] : report.denials) {
+    if (denial.kind == network::CallerKind::own_node || denial.kind == network::CallerKind::probe)
+      continue;
+    local_->denied_while_held.insert(denial.destination.address);
+  }
+  std::erase_if(local_->denied_while_held, [this](const IpAddress& address) {
+    const bool may_exist = network::is_plugin_address(local_->settings.node, address) ||
+                           network::may_have_container(local_->docker_links, address);
+    return !may_exist || !local_->is_held(address);
+  });
 }
 
 AppFactList PolicyModule::closed_tasks() const {
@@ -360,7 +404,9 @@ void PolicyModule::on_report(const network::PolicyEnforcer::Report& report) {
   local_->containers = report.containers;
   local_->docker_links = report.docker_links;
   local_->closed_without_file = report.closed_without_file;
+  local_->admitted = report.admitted;
   track_closed_containers(now);
+  track_held_containers(report);
   local_->docker_ports = exposed_docker_ports(runtime_.docker_ports);
   local_->filters_bridges = ::access("/proc/sys/net/bridge", F_OK) == 0;
   for (const auto& [denial, packets] : report.denials) {
@@ -382,7 +428,8 @@ void PolicyModule::on_report(const network::PolicyEnforcer::Report& report) {
 
 std::vector<std::string> PolicyModule::cluster_problems() const {
   const gossip::MemberList members = gossip_.advertised_members();
-  std::vector<std::string> found = open_node_problems_.get(members, describe_open_nodes);
+  std::vector<std::string> found;
+  if (is_needed()) found = open_node_problems_.get(members, describe_open_nodes);
   const Member* const publisher = cluster::find_member(*members, gossip_.status().publisher.str());
   if (publisher != nullptr && publisher->status == MemberStatus::alive &&
       !has_capability(*publisher, kPolicyCapability)) {
@@ -403,6 +450,7 @@ std::vector<std::string> PolicyModule::settings_problems() const {
 /// Compares the other nodes that have policy on with this one.
 std::vector<std::string> PolicyModule::compare_settings(const std::vector<Member>& members) const {
   const Config::Policy& policy = runtime_.config.policy;
+  const network::PolicyMode mode = advertised_mode_;
   const std::string own_settings = settings_capability(policy);
   std::map<std::string, std::vector<std::string>> nodes;  // by problem
   for (const Member& member : members) {
@@ -412,15 +460,16 @@ std::vector<std::string> PolicyModule::compare_settings(const std::vector<Member
     }
     const bool enforces = has_capability(member, kEnforcingCapability);
     std::string problem;
-    if (policy.mode == "off") {
+    if (mode == network::PolicyMode::off) {
       problem = "this node's containers are open because policy.mode is off; set it as on ";
     } else if (!enforces && !has_capability(member, kAuditingCapability)) {
       problem =
           "older releases let their containers pass as their node, and ignore task labels, "
           "policy.default_deny and policy.egress_deny; upgrade muster on ";
-    } else if (!has_capability(member, mode_capability(policy))) {
-      problem = "containers are open where policy.mode is audit; it is " + policy.mode +
-                " here, but " + (enforces ? "enforce" : "audit") + " on ";
+    } else if (!has_capability(member, mode_capability(mode))) {
+      problem = "containers are open where policy.mode is audit; it is " +
+                std::string{to_string(mode)} + " here, but " + (enforces ? "enforce" : "audit") +
+                " on ";
     } else if (!has_capability(member, own_settings)) {
       problem =
           "verdicts depend on placement, because policy.always, policy.default_deny or "
@@ -456,6 +505,9 @@ std::vector<std::string> PolicyModule::problems_while_off() const {
 std::vector<std::string> PolicyModule::problems(TimePoint now) const {
   if (!local_) return problems_while_off();
   std::vector<std::string> found = describe_closed_containers(*local_);
+  if (std::string held = describe_held_containers(*local_); !held.empty()) {
+    found.push_back(std::move(held));
+  }
   for (std::string& text : cluster_problems()) found.push_back(std::move(text));
   for (std::string& text : settings_problems()) found.push_back(std::move(text));
   if (const std::vector<std::string> apps = edge_.apps_denied_by_policy(); !apps.empty()) {

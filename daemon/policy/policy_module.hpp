@@ -10,6 +10,7 @@
 #include "daemon/apps/app_fact.hpp"
 #include "daemon/gossip/member_cache.hpp"
 #include "daemon/policy/denial_log.hpp"
+#include "daemon/policy/label_counter.hpp"
 #include "daemon/policy/local_policy.hpp"
 #include "daemon/runtime.hpp"
 #include "metrics/instruments.hpp"
@@ -23,7 +24,7 @@ class NetworkModule;
 class QueryModule;
 
 /// Network policy: tells the kernel the group of every container and the addresses of nodes, and
-/// reports denials. While policy is off, it has no thread and only looks for ignored labels.
+/// reports denials. While policy is off, it has no thread and only counts the labels.
 class PolicyModule final : public Module {
  public:
   PolicyModule(Runtime& runtime, const ClusterState& cluster, GossipModule& gossip,
@@ -48,11 +49,15 @@ class PolicyModule final : public Module {
   void add_node_addresses(network::PolicyEnforcer::Settings& settings) const;
   void update_ingress(const network::PolicyEnforcer::Settings& settings);
   void track_labeled_tasks(const ClusterDelta& delta);
+  void update_enforcer(const ClusterDelta& delta);
   void track_confirmation();
   bool has_current_state() const;
+  bool has_recent_state() const;
   bool knows_all_nodes() const;
+  bool is_needed() const;
   void on_report(const network::PolicyEnforcer::Report& report);
   void track_closed_containers(TimePoint now);
+  void track_held_containers(const network::PolicyEnforcer::Report& report);
   std::vector<std::string> problems(TimePoint now) const;
   std::vector<std::string> cluster_problems() const;
   std::vector<std::string> settings_problems() const;
@@ -62,9 +67,13 @@ class PolicyModule final : public Module {
   Runtime& runtime_;
   const ClusterState& cluster_;
   GossipModule& gossip_;
-  const NetworkModule& network_;
+  NetworkModule& network_;
   EdgeModule& edge_;
-  bool may_have_table_;               // the kernel may have a table from this or the previous run
+  bool may_have_table_;  // the kernel may have a table from this or the previous run
+  bool was_auto_;        // muster-cni may have added a table, even while policy was off
+  std::vector<std::string> previous_task_label_networks_;  // of the previous run
+  network::PolicyMode advertised_mode_ = network::PolicyMode::off;
+  PolicyLabelCounter labels_;
   std::optional<LocalPolicy> local_;  // empty while policy is off
   NodeId publisher_;
   TimePoint publisher_since_{};

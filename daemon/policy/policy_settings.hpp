@@ -3,13 +3,16 @@
 #include <string>
 
 #include "daemon/config.hpp"
+#include "daemon/policy/label_counter.hpp"
 #include "lb/core/policy_scope.hpp"
 #include "network/core/node_file.hpp"
 
 /// Passes the [policy] section on to muster-cni, the load balancer and other nodes.
 namespace muster::daemon {
 
-void add_policy_settings(const Config& config, network::NodeFile& node);
+/// Sets all policy fields of `node`. `previous` is the node file that it replaces.
+void set_policy_settings(const Config& config, const PolicyLabelUse& use,
+                         const network::NodeFile& previous, network::NodeFile& node);
 
 lb::PolicyScope policy_scope(const network::NodeFile& node);
 

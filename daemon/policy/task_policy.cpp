@@ -2,8 +2,12 @@
 
 #include <algorithm>
 
+#include "base/container_network.hpp"
 #include "base/policy_labels.hpp"
 #include "base/task_identity.hpp"
+#include "base/task_label_networks.hpp"
+#include "network/core/addresses.hpp"
+#include "network/core/new_containers.hpp"
 #include "network/core/previous_ranges.hpp"
 
 namespace muster::daemon {
@@ -46,6 +50,31 @@ std::string_view label_scope(const Task& task, const network::NodeNetwork& netwo
   return task.edge_labels->contains(group_key(name)) ? name : std::string_view{};
 }
 
+bool is_docker_address(const network::NodeNetwork& network, const IpAddress& address) {
+  constexpr std::uint32_t kUpperHalf = 1U << (31U - kNodeSubnetLength);
+  return network.docker && (network::v4_to_number(network::embedded_v4(address)) & kUpperHalf) != 0;
+}
+
+bool is_docker_task(const Task& task, const network::NodeNetwork& network) {
+  return std::ranges::any_of(task.addresses, [&network](const IpAddress& address) {
+    return network.cluster.contains(address) && is_docker_address(network, address);
+  });
+}
+
+std::vector<std::string_view> task_label_networks(const Task& task) {
+  const Labels& labels = *task.edge_labels;
+  if (const auto names = labels.find(kTaskLabelNetworksKey); names != labels.end()) {
+    return split(names->second, " ");
+  }
+  if (!labels.contains(group_key(""))) return {};
+  const bool is_launching = task.state == TaskState::staging || task.state == TaskState::starting;
+  const bool has_own_address = std::ranges::any_of(task.addresses, [&task](const IpAddress& one) {
+    return !std::ranges::contains(task.agent_addresses, one);
+  });
+  if (!is_launching && !has_own_address) return {};
+  return {network::kAnyNetwork};
+}
+
 bool combine_tasks(Task& task, const Task& other, const network::NodeNetwork& network,
                    bool is_pod) {
   task.ports.insert(task.ports.end(), other.ports.begin(), other.ports.end());
@@ -75,14 +104,15 @@ std::optional<network::Policy> policy_at(const network::NodeFile& node, const Ta
     return node.policy_default_deny ? std::optional{network::Policy{}} : std::nullopt;
   }
   if (!has_allow) return std::nullopt;
-  // A network label can be longer than the record's copy, whose complete entries still hold.
+  const bool is_from_plugin = !scope.empty() && !is_docker_task(task, *network);
+  // The plugin's label can be longer than the record's copy, whose complete entries still hold.
   std::string_view entries = allow->second;
-  if (!scope.empty() && entries.ends_with("…")) {
+  if (is_from_plugin && entries.ends_with("…")) {
     entries = entries.substr(0, entries.find_last_of(", \t\r\n") + 1);  // npos + 1 is 0
   }
   if (auto policy = network::parse_policy(group, entries)) return *std::move(policy);
-  // Invalid task labels close the container. Invalid network labels fail its launch.
-  return scope.empty() ? std::optional{network::Policy{}} : std::nullopt;
+  // Invalid labels close the container, unless the plugin has failed its launch.
+  return is_from_plugin ? std::nullopt : std::optional{network::Policy{}};
 }
 
 std::optional<network::RemoteContainer> remote_container(const network::NodeFile& node,

@@ -17,6 +17,15 @@ network::TaskLabels task_labels_of(const Task& task, std::string_view scope = ""
 /// name, or an empty string for the labels of the task itself.
 std::string_view label_scope(const Task& task, const network::NodeNetwork& network);
 
+/// Returns true if the IPv4 address is in Docker's half of any node's subnet.
+bool is_docker_address(const network::NodeNetwork& network, const IpAddress& address);
+/// Returns true if Docker has attached the task to the network. It never calls muster-cni.
+bool is_docker_task(const Task& task, const network::NodeNetwork& network);
+
+/// Returns the networks in which the task has labels that only the daemon applies. If the record
+/// does not list them, the result is network::kAnyNetwork, unless the task uses the host's network.
+std::vector<std::string_view> task_label_networks(const Task& task);
+
 /// Adds the ports and labels of another task at the same address in `network`. Returns false if the
 /// labels conflict. Only the tasks of one pod may differ: network labels precede task labels, which
 /// precede none, and the MUSTER_ALLOW lists of one group are joined.

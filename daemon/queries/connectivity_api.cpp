@@ -41,7 +41,8 @@ constexpr std::size_t kMaxUntestedNodes = 3;
 
 /// Returns true if `policy.default_deny` closes the task. It applies only to overlay networks.
 bool is_denied_by_default(const Task& task, const config::Config& config) {
-  if (!config.policy.default_deny || config.policy.mode != "enforce") return false;
+  const config::Config::Policy& policy = config.policy;
+  if (!policy.default_deny || !policy.is_always_on() || policy.mode == "audit") return false;
   return std::ranges::any_of(config.networks.all, [&task](const ContainerNetwork& network) {
     return std::ranges::any_of(task.addresses, [&network](const IpAddress& address) {
       return network.subnet.contains(address) ||
@@ -121,8 +122,8 @@ void probe_selected_ports(const QueryModule::Dependencies& modules, const std::s
       modules.runtime.control(), select_ports(&modules, vip),
       [&modules, done](const std::exception_ptr& failure, const std::vector<PortTarget>& targets) {
         log_isolated("the selection of ports to probe", failure);
-        probe_ports(modules.runtime.control(), targets, modules.runtime.config.policy.mode != "off",
-                    done);
+        probe_ports(modules.runtime.control(), targets,
+                    modules.runtime.config.policy.is_always_on(), done);
       });
 }
 

@@ -58,13 +58,11 @@ check_namespaces() {
 }
 
 start_cluster() {
-  local apps=(examples/{web,echo-udp,shop,search,own-address}.json) policy=off
-  [ -n "$is_rootless" ] || apps+=(examples/two-tenants.json) policy=enforce
-  printf '[policy]\nmode = "%s"\n' $policy >"$work/policy.toml"
+  local apps=(examples/{web,echo-udp,shop,search,own-address}.json)
+  [ -n "$is_rootless" ] || apps+=(examples/two-tenants.json)
   step "Starting three nodes, an emulated Mesos master and Marathon, and the example apps"
   show "muster-dev --nodes 3 --marathon ${apps[*]}"
-  start_process "$work/cluster.log" "$bin/muster-dev" --name "$name" --nodes 3 --muster "$bin/muster" --marathon \
-    --extra-config "$work/policy.toml" "${apps[@]}"
+  start_process "$work/cluster.log" "$bin/muster-dev" --name "$name" --nodes 3 --muster "$bin/muster" --marathon "${apps[@]}"
   server=$!
 }
 

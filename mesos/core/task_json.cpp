@@ -12,6 +12,7 @@
 #include "mesos/core/json_members.hpp"
 #include "mesos/core/label_errors.hpp"
 #include "mesos/core/label_hints.hpp"
+#include "mesos/core/policy_label_reader.hpp"
 #include "mesos/core/task_labels.hpp"
 #include "mesos/core/vip_label.hpp"
 
@@ -19,37 +20,6 @@ namespace muster::mesos {
 namespace {
 
 namespace dom = simdjson::dom;
-
-/// Longer than any valid name of a network or group, so that truncation cannot produce one.
-constexpr std::size_t kMaxGroupText = 80;
-
-/// Collects MUSTER_GROUP and MUSTER_ALLOW from the labels of a network or a task.
-class PolicyLabelReader {
- public:
-  /// Returns false for other labels.
-  bool read(std::string_view key, std::string_view value) {
-    key = strip_aurora_prefix(trim(key));
-    const bool is_group = equals_ignoring_case(key, kGroupLabel);
-    if (!is_group && !equals_ignoring_case(key, kAllowLabel)) return false;
-    std::optional<std::string_view>& label = is_group ? group_ : allow_;
-    if (!label) label = trim(value);
-    return true;
-  }
-
-  void add_to(Labels& labels, std::string_view network) const {
-    if (!group_ && !allow_) return;
-    network = cut_text(network, kMaxGroupText);
-    labels.emplace(group_key(network), cut_text(group_.value_or(""), kMaxGroupText));
-    // The ellipsis makes a truncated list invalid.
-    const std::string_view allow = cut_text(allow_.value_or(""), kMaxEdgeLabel);
-    labels.emplace(allow_key(network),
-                   std::string{allow} + (allow == allow_.value_or("") ? "" : "…"));
-  }
-
- private:
-  std::optional<std::string_view> group_;
-  std::optional<std::string_view> allow_;
-};
 
 /// One task's parts, with what a Problem needs to name it.
 class TaskReader {
@@ -69,7 +39,7 @@ class TaskReader {
   void read_port(dom::object port, std::size_t index, TaskInfo& info);
   void read_port_label(DeclaredPort& port, std::string_view key, std::string_view value,
                        std::size_t index);
-  void read_group(dom::object network, Labels& groups);
+  void read_group(dom::object network, Labels& groups, bool is_docker = false);
   void read_range_text(std::string_view text, TaskInfo& info);
   void add_range(std::uint64_t begin, std::uint64_t end, TaskInfo& info);
   void read_networks(dom::object holder, StatusInfo& status);
@@ -274,7 +244,7 @@ void TaskReader::read_container(dom::element found, TaskInfo& info) {
   if (!list(container, "network_infos", networks)) return;
   each(networks, "networks", kMaxAddresses, [&](dom::object network, std::size_t) {
     Labels groups;
-    read_group(network, groups);
+    read_group(network, groups, is_docker);
     add_groups(info, std::move(groups));
     if (is_docker) return;  // its mode and mappings are in `docker`
     // A NetworkInfo without a name leaves the container in the host's network (network/cni).
@@ -286,10 +256,10 @@ void TaskReader::read_container(dom::element found, TaskInfo& info) {
   });
 }
 
-void TaskReader::read_group(dom::object network, Labels& groups) {
+void TaskReader::read_group(dom::object network, Labels& groups, bool is_docker) {
   dom::array labels;
   if (!list(network, "labels", labels)) return;
-  PolicyLabelReader policy;
+  PolicyLabelReader policy{is_docker};
   each(labels, "network labels", kMaxLabels, [&](dom::object label, std::size_t) {
     const auto [key, value] = members_of(label, "key", "value");
     if (!policy.read(as_text(key), as_text(value))) check_spelling(as_text(key), as_text(value));
@@ -413,6 +383,30 @@ void TaskReader::read_labels(dom::element found, TaskInfo& info) {
   if (!edge_labels.empty()) info.edge_labels = Shared{std::move(edge_labels)};
 }
 
+/// Records the networks of a task with policy labels. Those of an executor are unknown.
+void read_task_label_networks(const TaskMembers& members, TaskInfo& info) {
+  std::vector<std::string_view> names;
+  dom::object container;
+  dom::array networks;
+  const bool has_container =
+      members.container && members.container->get(container) == simdjson::SUCCESS;
+  if (has_container && list(container, "network_infos", networks)) {
+    for (const dom::element element : networks) {
+      dom::object network;
+      if (names.size() < kMaxAddresses && element.get(network) == simdjson::SUCCESS) {
+        names.push_back(text_member(network, "name"));
+      }
+    }
+  }
+  std::erase(names, std::string_view{});
+  if (names.empty() && !id_text(members.executor_id).empty()) return;
+  for (const ContainerAddress& address : info.addresses) {
+    if (!address.network.empty()) names.emplace_back(address.network);
+  }
+  const bool is_docker = has_container && text_member(container, "type") == "DOCKER";
+  add_task_label_networks(names, is_docker, info);
+}
+
 }  // namespace
 
 std::optional<std::string> id_value(dom::element element) {
@@ -475,6 +469,7 @@ std::optional<std::pair<TaskKey, TaskInfo>> task_from_json(dom::object task, Own
     if (members.container) reader.read_container(*members.container, info);
     if (members.statuses) reader.read_statuses(*members.statuses, info);
     if (members.labels) reader.read_labels(*members.labels, info);
+    if (has_group_label(*info.edge_labels)) read_task_label_networks(members, info);
   }
   TaskKey key{owners.framework(framework), TaskId{std::string{id}}};
   const std::string_view executor = id_text(members.executor_id);

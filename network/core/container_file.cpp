@@ -58,6 +58,7 @@ std::string encode(const ContainerFile& file) {
   if (!file.allow.empty()) out["allow"] = file.allow;
   if (file.delays_reuse) out["delays_reuse"] = true;
   if (!file.owner.empty()) out["owner"] = file.owner;
+  if (file.is_held) out["held"] = true;
   json::array ports;
   for (const HostPort& port : file.ports) ports.push_back(encode_port(port));
   out["ports"] = std::move(ports);
@@ -84,6 +85,7 @@ Result<ContainerFile, std::string> decode_container_file(std::string_view text) 
   file.allow = fields.optional_text("allow", kMaxContainerFileBytes);
   file.delays_reuse = fields.optional_flag("delays_reuse");
   file.owner = fields.optional_text("owner", kMaxContainerFileBytes);
+  file.is_held = fields.optional_flag("held");
   if (file.address6 && file.address6->is_v4()) fields.fail("address6", "an IPv6 address");
   for (const json::value& value : fields.optional_list("ports", kMaxPorts)) {
     const std::string where = "ports[" + std::to_string(file.ports.size()) + "].";

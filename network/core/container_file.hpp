@@ -50,6 +50,7 @@ struct ContainerFile {
   std::string allow = {};
   bool delays_reuse = false;  // other nodes may associate the address with this container
   std::string owner = {};     // TaskLabels::owner, if the labels are those of a task
+  bool is_held = false;       // it may have task labels; see new_containers.hpp
   friend bool operator==(const ContainerFile&, const ContainerFile&) = default;
 };
 

@@ -109,6 +109,16 @@ std::vector<std::string> decode_egress_blocks(JsonFields& fields) {
   return blocks;
 }
 
+std::vector<std::string> decode_network_names(JsonFields& fields, std::string_view key) {
+  std::vector<std::string> names;
+  for (const json::value& value : fields.optional_list(key, kMaxNetworks)) {
+    const std::string_view name = value.is_string() ? std::string_view{value.get_string()} : "";
+    if (!is_network_name(name)) fields.fail(key, "network names");
+    names.emplace_back(name);
+  }
+  return names;
+}
+
 void encode_ranges(std::string_view key, const std::vector<Prefix>& ranges, json::object& out) {
   if (ranges.empty()) return;
   json::array& list = out[key].emplace_array();
@@ -218,6 +228,11 @@ std::string encode(const NodeFile& file) {
   if (!file.direct_interface.empty()) out["direct_interface"] = file.direct_interface;
   if (!file.refusal.empty()) out["refusal"] = file.refusal;
   if (file.policy_mode != PolicyMode::off) out["policy_mode"] = to_string(file.policy_mode);
+  if (file.policy_auto) out["policy_auto"] = true;
+  if (file.policy_labels_seen) out["policy_labels_seen"] = true;
+  if (const auto& names = file.policy_task_label_networks; !names.empty()) {
+    out["policy_task_label_networks"] = json::array(names.begin(), names.end());
+  }
   encode_ranges("policy_always", file.policy_always, out);
   if (file.policy_default_deny) out["policy_default_deny"] = true;
   if (const auto& blocks = file.policy_egress_deny; !blocks.empty()) {
@@ -247,6 +262,9 @@ Result<NodeFile, std::string> decode_node_file(std::string_view text) {
     // A mode of a later version must not open containers.
     file.policy_mode = parse_policy_mode(mode).value_or(PolicyMode::enforce);
   }
+  file.policy_auto = fields.optional_flag("policy_auto");
+  file.policy_labels_seen = fields.optional_flag("policy_labels_seen");
+  file.policy_task_label_networks = decode_network_names(fields, "policy_task_label_networks");
   file.policy_always = decode_ranges(fields, "policy_always");
   file.policy_default_deny = fields.optional_flag("policy_default_deny");
   file.policy_egress_deny = decode_egress_blocks(fields);

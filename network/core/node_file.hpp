@@ -70,7 +70,13 @@ struct NodeFile {
   std::string direct_interface = {};
   /// Why the daemon has not set up the overlay. If it is not empty, muster-cni fails with it.
   std::string refusal = {};
-  PolicyMode policy_mode = PolicyMode::off;
+  PolicyMode policy_mode = PolicyMode::off;  // the mode in effect
+  /// `policy.mode` is `auto`, so muster-cni applies labels even while `policy_mode` is `off`.
+  bool policy_auto = false;
+  /// The cluster has had a policy label since `policy.mode` was last `off`.
+  bool policy_labels_seen = false;
+  /// The networks that have task labels in the last known state; see new_containers.hpp.
+  std::vector<std::string> policy_task_label_networks = {};
   /// Sources that network policy allows for every container.
   std::vector<Prefix> policy_always = {};
   bool policy_default_deny = false;

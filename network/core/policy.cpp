@@ -177,7 +177,7 @@ std::optional<Policy> policy_of(const ContainerFile& container) {
 }
 
 std::optional<Policy> policy_of(const NodeFile& node, const ContainerFile& container) {
-  if (container.group.empty() && node.policy_default_deny) return Policy{};
+  if (container.group.empty() && (node.policy_default_deny || container.is_held)) return Policy{};
   return policy_of(container);
 }
 

@@ -51,7 +51,7 @@ struct AllowEntry {
 std::string to_string(const AllowEntry& entry);
 
 struct Policy {
-  std::string group;                   // empty for a container that only default deny closes
+  std::string group;                   // empty if the container is closed without labels
   std::vector<AllowEntry> allow = {};  // without duplicates
   bool audit = false;
   friend bool operator==(const Policy&, const Policy&) = default;
@@ -65,7 +65,7 @@ std::string allow_label(const Policy& policy);
 /// Returns nothing if the container has no group. Labels that this version cannot parse allow no
 /// other group.
 std::optional<Policy> policy_of(const ContainerFile& container);
-/// The same, but default deny also gives a policy to a container without a group.
+/// The same, but a container without a group has a policy with default deny, or while it is held.
 std::optional<Policy> policy_of(const NodeFile& node, const ContainerFile& container);
 /// Returns true if the container is closed until Mesos reports which task it belongs to.
 inline bool has_labels_in_doubt(const ContainerFile& container) {
@@ -86,8 +86,8 @@ std::vector<EgressBlock> parse_egress_entry(std::string_view text);
 std::string to_string(const EgressBlock& block);
 std::vector<EgressBlock> egress_blocks(const NodeFile& node);
 
-/// The values of a task's own labels. Mesos passes only network labels to muster-cni, so the daemon
-/// applies these.
+/// The labels that the daemon applies, because muster-cni does not see them: those of the task
+/// itself, and a Docker task's network labels.
 struct TaskLabels {
   std::string group;
   std::string allow;

@@ -1,9 +1,11 @@
 #include "network/io/state_directory.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstdint>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <ctime>
 #include <dirent.h>
@@ -16,14 +18,20 @@
 #include "base/text.hpp"
 #include "network/core/addresses.hpp"
 #include "network/core/docker_containers.hpp"
+#include "network/core/new_containers.hpp"
 #include "network/core/policy.hpp"
 
 namespace muster::network {
 namespace {
 
 constexpr int kReadFlags = O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK;
-/// Has one container file on each line.
+// These two have one container file on each line.
 constexpr const char* kTaskLabelsFile = "task-labels";
+constexpr const char* kAdmittedFile = "admitted";
+/// Followed by a network's name. The daemon locks this empty file.
+constexpr const char* kOpenStartsPrefix = "open-starts-";
+/// The daemon renews its lease every second, unless it hangs.
+constexpr std::time_t kLeaseSeconds = 5;
 /// Enough for thousands of containers with the longest labels.
 constexpr std::size_t kMaxTaskLabelsBytes = std::size_t{32} << 20;
 /// An empty file with this suffix records when an address was released.
@@ -75,6 +83,29 @@ Result<void> replace_at(int directory, const std::string& name, const std::strin
     return error;
   }
   return {};
+}
+
+std::vector<ContainerFile> read_container_list(int directory, const char* name) {
+  std::vector<ContainerFile> all;
+  const auto text = read_at(directory, name, kMaxTaskLabelsBytes);
+  if (!text) return all;
+  for (const std::string_view line : split(*text, "\n")) {
+    if (auto file = decode_container_file(line)) all.push_back(*std::move(file));
+  }
+  return all;
+}
+
+Result<void> save_container_list(int directory, const char* name,
+                                 const std::vector<ContainerFile>& containers) {
+  std::string text;
+  for (const ContainerFile& file : containers) text += encode(file);
+  return replace_at(directory, name, text);
+}
+
+struct flock whole_file_lock() {
+  struct flock lock {};
+  lock.l_type = F_WRLCK;
+  return lock;
 }
 
 }  // namespace
@@ -148,6 +179,9 @@ std::vector<ContainerFile> StateDirectory::containers() const {
 
 std::vector<ContainerFile> StateDirectory::containers_with_task_labels() const {
   std::vector<ContainerFile> all = containers();
+  // This is read first, so that an admitted container is never seen without its labels.
+  if (std::ranges::any_of(all, &ContainerFile::is_held))
+    release_admitted(admitted_containers(), all);
   const std::vector<ContainerFile> labeled = task_labeled_containers();
   merge_task_labels(labeled, all);
   for (const ContainerFile& file : labeled) {
@@ -157,20 +191,43 @@ std::vector<ContainerFile> StateDirectory::containers_with_task_labels() const {
 }
 
 std::vector<ContainerFile> StateDirectory::task_labeled_containers() const {
-  std::vector<ContainerFile> all;
-  const auto text = read_at(fd_.get(), kTaskLabelsFile, kMaxTaskLabelsBytes);
-  if (!text) return all;
-  for (const std::string_view line : split(*text, "\n")) {
-    if (auto file = decode_container_file(line)) all.push_back(*std::move(file));
-  }
-  return all;
+  return read_container_list(fd_.get(), kTaskLabelsFile);
 }
 
 Result<void> StateDirectory::save_task_labeled_containers(
     const std::vector<ContainerFile>& containers) const {
-  std::string text;
-  for (const ContainerFile& file : containers) text += encode(file);
-  return replace_at(fd_.get(), kTaskLabelsFile, text);
+  return save_container_list(fd_.get(), kTaskLabelsFile, containers);
+}
+
+std::vector<ContainerFile> StateDirectory::admitted_containers() const {
+  return read_container_list(fd_.get(), kAdmittedFile);
+}
+
+Result<void> StateDirectory::save_admitted_containers(
+    const std::vector<ContainerFile>& containers) const {
+  return save_container_list(fd_.get(), kAdmittedFile, containers);
+}
+
+UniqueFd StateDirectory::lease_open_starts(const std::string& network) const {
+  UniqueFd lease{::openat(fd_.get(), (kOpenStartsPrefix + network).c_str(),
+                          O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0644)};
+  struct flock lock = whole_file_lock();
+  if (!lease.valid() || ::fcntl(lease.get(), F_OFD_SETLK, &lock) != 0) return {};
+  renew_lease(lease);
+  return lease;
+}
+
+void StateDirectory::renew_lease(const UniqueFd& lease) {
+  (void)::futimens(lease.get(), nullptr);
+}
+
+bool StateDirectory::has_open_starts(const std::string& network) const {
+  const UniqueFd lease{::openat(fd_.get(), (kOpenStartsPrefix + network).c_str(), kReadFlags)};
+  struct flock lock = whole_file_lock();
+  struct stat info {};
+  return lease.valid() && ::fcntl(lease.get(), F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK &&
+         ::fstat(lease.get(), &info) == 0 &&
+         std::abs(std::time(nullptr) - info.st_mtim.tv_sec) <= kLeaseSeconds;
 }
 
 Result<void> StateDirectory::write(const ContainerFile& file) const {

@@ -33,11 +33,20 @@ class StateDirectory {
   /// Skips unreadable files, which a later version may have written.
   std::vector<ContainerFile> containers() const;
   /// Returns containers() with the labels that are in effect, which include those of tasks.
+  /// `is_held` is set only for those that are not admitted.
   std::vector<ContainerFile> containers_with_task_labels() const;
   /// The containers that their task's labels protect. The daemon saves them, so that muster-cni and
   /// the daemon's next run keep them closed.
   std::vector<ContainerFile> task_labeled_containers() const;
   Result<void> save_task_labeled_containers(const std::vector<ContainerFile>& containers) const;
+  /// The result of admit_containers(). The daemon saves it after the task labels.
+  std::vector<ContainerFile> admitted_containers() const;
+  Result<void> save_admitted_containers(const std::vector<ContainerFile>& containers) const;
+  /// Shows muster-cni that no task with labels waits for an address in the network. This ends when
+  /// the result is closed, as by the daemon's exit, or a few seconds after its last renewal.
+  UniqueFd lease_open_starts(const std::string& network) const;
+  static void renew_lease(const UniqueFd& lease);
+  bool has_open_starts(const std::string& network) const;
   /// Returns the names of the container files, unordered.
   std::vector<std::string> container_file_names() const;
   Result<ContainerFile, std::string> container(const std::string& name) const;

@@ -244,7 +244,7 @@ def test_installation_turns_off_the_proxy_once_policy_covers_docker_containers(s
         config, installed = engine.node.config_path, engine.file(SETTINGS).read_bytes()
         original = config.read_text()
         try:
-            for mode, docker, is_off in (("enforce", "false", False), ("off", "true", False), ("audit", "true", True), ("off", "true", True)):
+            for mode, docker, is_off in (("enforce", "false", False), ("off", "true", False), ("auto", "true", False), ("audit", "true", True), ("off", "true", True)):
                 config.write_text(f'policy.mode = "{mode}"\n' + original.replace("docker = true", f"docker = {docker}"))
                 assert engine.muster("docker", "install").returncode == 0
                 if is_off:
@@ -521,19 +521,21 @@ def test_overlay_containers_reach_each_other_and_all_vips(site):
 
 @contextlib.contextmanager
 def policy(site, settings):
+    originals = {node: node.config_path.read_text() for node in site.overlay.nodes}
+
     def apply(section):
-        for node in site.overlay.nodes:
-            text = node.config_path.read_text()
-            node.config_path.write_text(section + text if section else text.removeprefix(settings))
+        for node, text in originals.items():
+            node.config_path.write_text(section + text)
             node.reload()
 
     apply(settings)
     try:
         yield
     finally:
-        apply("")
+        apply('policy.mode = "off"\n')  # the default would stay on, because it has seen a label
         for node in site.overlay.nodes:
-            wait_until(lambda: "muster_policy" not in node.ruleset(), "policy is off")
+            wait_until(lambda: "muster_policy" not in node.ruleset() and not node.get("/v1/policy")["problems"], "policy and its labels are gone")
+        apply("")
 
 
 def wait_until_denied(client, server):
@@ -598,13 +600,13 @@ def test_sync_restores_a_deleted_bridge(site):
     engine.node.ip("link show d-dcos")
 
 
-def test_long_policy_problem_names_task_labels_for_a_docker_task_with_network_labels(site):
+def test_long_network_labels_protect_a_docker_task_by_default(site):
     engine = site.engines[0]
-    with policy(site, 'policy.mode = "enforce"\n'), site.overlay_container(engine, "labeled") as container:
-        site.report(container, "11.9.5.1")
+    with policy(site, ""), site.overlay_container(engine, "labeled") as server, site.overlay_container(engine, "client") as client:
+        site.report(client, "11.9.5.2")
+        site.report(server, "11.9.5.1")
         site.tasks["labeled"]["container"]["network_infos"][0]["labels"] = {"labels": mesos.labels({"MUSTER_GROUP": "db"})}
-        wait_until(lambda: line_mentions(engine.node.muster("policy").stdout, "/labeled", "Docker", "task labels"),
-                   "the problem names the fix", detail=lambda: engine.node.muster("policy").stdout, interval=1)
+        wait_until_denied(client, server)
 
 
 def test_long_deleted_nat_rules_are_reported_until_docker_restarts(site):

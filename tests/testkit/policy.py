@@ -79,6 +79,12 @@ class TaskMaster(StreamingMaster):
             self.subscribers.append(events)
             return subscribed(list(self._tasks.values()), self._agent_addresses)
 
+    def stage_task(self, task: Json) -> None:
+        """Reports the task as Mesos does before its container exists."""
+        with self._lock:
+            self._tasks[task["task_id"]["value"]] = staging = {**task, "state": "TASK_STAGING", "statuses": []}
+            self.publish({"type": "TASK_ADDED", "task_added": {"task": staging}})
+
     def start_task(self, task: Json) -> None:
         with self._lock:
             self._tasks[task["task_id"]["value"]] = task
@@ -93,7 +99,9 @@ class TaskMaster(StreamingMaster):
 
     def end_task(self, task_id: str, state: str = "TASK_KILLED") -> None:
         with self._lock:
-            self._publish_status({**self._tasks.pop(task_id)["statuses"][0], "state": state, "timestamp": 2.0})
+            task = self._tasks.pop(task_id)
+            status = task["statuses"][0] if task["statuses"] else {key: task[key] for key in ("task_id", "agent_id")}
+            self._publish_status({**status, "state": state, "timestamp": 2.0})
 
     def omit_task(self, task_id: str) -> None:
         """Sends a new snapshot without the task, and no status update."""

@@ -9,6 +9,7 @@
 #include "base/io/unique_fd.hpp"
 #include "base/text.hpp"
 #include "network/core/addresses.hpp"
+#include "network/core/new_containers.hpp"
 #include "network/io/cni/attachments.hpp"
 #include "network/io/cni/common.hpp"
 #include "network/io/cni/resolver.hpp"
@@ -29,6 +30,10 @@ struct NodeState {
 
 std::string names_of(const NodeFile& node) {
   return node.networks.empty() ? "none" : join(node.networks, ", ", &NodeNetwork::name);
+}
+
+bool applies_labels(const NodeFile& node) {
+  return node.policy_mode != PolicyMode::off || node.policy_auto;
 }
 
 Error node_file_error(const Config& config, const std::string& why) {
@@ -52,7 +57,7 @@ Result<NodeState, Error> load_node_state(const Config& config) {
                                    names_of(state.node)};
   }
   if (!state.node.refusal.empty()) return Error{Code::try_again, state.node.refusal};
-  if (state.node.policy_mode != PolicyMode::off && !config.policy_error.empty()) {
+  if (applies_labels(state.node) && !config.policy_error.empty()) {
     return Error{Code::config, config.policy_error};
   }
   if (state.network->subnets.empty()) {
@@ -166,11 +171,8 @@ class AttachOperation {
         rules_{std::move(rules)} {}
 
   Result<Attachment, Error> run(const Sandbox& sandbox) {
-    if (state_.node.policy_mode != PolicyMode::off) {
-      auto table = PolicyTable::open();  // before the process enters the container
-      if (!table) return failure(Code::io, "netlink", table.error());
-      policy_.emplace(std::move(*table));
-    }
+    // This must precede the entry into the container's namespace.
+    if (auto done = open_policy_table(); !done) return done.error();
     auto inside = sandbox.enter();
     if (!inside) return failure(Code::unknown_container, call_.sandbox, inside.error());
     if (auto done = reject_docker_container(*inside, network_); !done) return done.error();
@@ -201,6 +203,20 @@ class AttachOperation {
   }
 
  private:
+  /// In mode `auto`, a container with a group does not wait for the daemon to turn policy on. The
+  /// table that it creates must then follow all later containers, which may reuse its address.
+  Result<void, Error> open_policy_table() {
+    if (!applies_labels(state_.node)) return {};
+    auto table = PolicyTable::open();
+    if (!table) return failure(Code::io, "netlink", table.error());
+    if (state_.node.policy_mode == PolicyMode::off) {
+      if (!config_.policy && !table->exists()) return {};
+      state_.node.policy_mode = PolicyMode::enforce;
+    }
+    policy_.emplace(std::move(*table));
+    return {};
+  }
+
   /// Deletes the matching interfaces that detach() marked for removal. Returns true if there were
   /// any.
   template <class Predicate>
@@ -288,6 +304,8 @@ class AttachOperation {
     if (config_.policy) {
       file_.group = config_.policy->group;
       file_.allow = allow_label(*config_.policy);
+    } else if (has_task_labels(state_.node, config_.name)) {
+      file_.is_held = !state_.directory.has_open_starts(config_.name);
     }
     if (network_.subnet6) file_.address6 = container_address6(*network_.subnet6, address);
     return {};

@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "network/core/addresses.hpp"
+#include "network/core/new_containers.hpp"
 #include "network/io/cni/attachments.hpp"
 #include "network/io/cni/common.hpp"
 #include "network/io/policy/policy_table.hpp"
@@ -132,7 +133,9 @@ Result<void, Error> check(const AttachmentId& call, const Config& config) {
   if (!closed) return failure(Code::io, "nftables", closed.error(), rules->detail());
   if (*closed) return damaged("host port " + to_string(**closed) + " is no longer mapped");
   const auto node = directory->read_node_file();
-  if (node && node->policy_mode != PolicyMode::off && !policy->protects(*node, *file)) {
+  std::vector<ContainerFile> files{*file};
+  release_admitted(directory->admitted_containers(), files);
+  if (node && node->policy_mode != PolicyMode::off && !policy->protects(*node, files.front())) {
     return damaged("the container's network policy is not in effect");
   }
   return {};

@@ -144,6 +144,7 @@ LocalContainer describe_container(const ContainerLink& link, const ContainerFile
   if (file == nullptr) return container;
   container.address6 = file->address6;
   container.id = file->container;
+  container.has_group = !file->group.empty();
   return container;
 }
 

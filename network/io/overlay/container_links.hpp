@@ -22,6 +22,7 @@ struct LocalContainer {
   std::string id = {};                    // the runtime's container ID, if known
   bool has_carrier = true;                // false if the interface is down inside the container
   unsigned count = 1;                     // the number of containers that the entry stands for
+  bool has_group = false;                 // from a network label
   friend bool operator==(const LocalContainer&, const LocalContainer&) = default;
 };
 

@@ -34,6 +34,8 @@ constexpr Duration kPolicyRemovalTime{10'000};
 constexpr Duration kPolicySweepInterval{3'600'000};
 /// Keeps a fight with another process from using a whole core.
 constexpr Duration kPolicyRepairPause{50};
+/// No event reports the address of a Docker container, so it is polled while the link is new.
+constexpr Duration kFirstAddressPoll{10};
 /// Reading the tables or conntrack takes at most one part in this many of a core.
 constexpr int kPolicyIdleFactor = 50;
 
@@ -111,9 +113,11 @@ void add_udp_ports(const RemoteContainer& container, std::set<Endpoint>& ports) 
 /// All members belong to the worker thread, except for post() and the destructor.
 class PolicyEnforcer::Worker {
  public:
-  Worker(boost::asio::any_io_executor control, std::function<void(Report)> on_report, bool was_on)
+  Worker(boost::asio::any_io_executor control, std::function<void(Report)> on_report, bool was_on,
+         std::vector<std::string> task_label_networks)
       : control_{std::move(control)},
         on_report_{std::make_shared<std::function<void(Report)>>(std::move(on_report))},
+        admitted_networks_{std::move(task_label_networks)},
         expects_tables_{was_on} {}
   Worker(const Worker&) = delete;
   Worker& operator=(const Worker&) = delete;
@@ -126,14 +130,21 @@ class PolicyEnforcer::Worker {
   void configure(Settings settings);
   void replace_containers(Memberships containers, RemoteContainers protected_containers);
   void update(const MembershipChanges& changes, const RemoteChanges& protected_containers);
-  void set_task_labels(TaskLabelsByAddress labels);
+  void set_task_labels(TaskLabelsByAddress labels, WaitingTasks waiting);
 
  private:
   bool is_on() const { return settings_.node.policy_mode != PolicyMode::off; }
   bool open();
   void turn_off();
   void flush();
+  TaskKnowledge task_knowledge() const {
+    return {task_labels_, waiting_, settings_.containers_complete && settings_.has_recent_tasks};
+  }
+  void apply_task_labels();
+  void update_leases(const StateDirectory& directory);
   Result<void> save_task_labels(const StateDirectory& directory);
+  Result<void> save_admitted(const StateDirectory& directory, const PresentContainers& present);
+  void check_links(Duration next_poll);
   void reconcile();
   void watch();
   void watch_links();
@@ -151,6 +162,7 @@ class PolicyEnforcer::Worker {
   NamedPool thread_{"policy"};
   boost::asio::steady_timer tick_timer_{thread_};
   boost::asio::steady_timer repair_timer_{thread_};
+  boost::asio::steady_timer address_timer_{thread_};
   std::optional<PolicyTable> table_;
   std::optional<nft::TableWatch> watch_;
   std::optional<Descriptor> descriptor_;
@@ -164,6 +176,10 @@ class PolicyEnforcer::Worker {
   std::set<Endpoint> moved_udp_ports_;  // remote host ports whose flows may have the wrong server
   std::set<Denial> open_connections_;   // not reported yet
   TaskLabelsByAddress task_labels_;
+  WaitingTasks waiting_;
+  std::map<std::string, UniqueFd> leases_;      // of open starts, by network
+  std::vector<std::string> admitted_networks_;  // those with task labels at the last admission
+  std::set<IpAddress> admitted_;                // Docker's
   DockerLinks docker_links_;
   std::shared_ptr<const std::vector<ContainerFile>> containers_ =
       std::make_shared<const std::vector<ContainerFile>>();
@@ -215,6 +231,8 @@ void PolicyEnforcer::Worker::configure(Settings settings) {
 
 void PolicyEnforcer::Worker::turn_off() {
   expects_tables_ = false;
+  leases_.clear();
+  admitted_networks_.clear();
   pending_.clear();
   replaced_.clear();
   descriptor_.reset();
@@ -276,27 +294,59 @@ void PolicyEnforcer::Worker::flush() {
   replaced_.clear();
 }
 
-void PolicyEnforcer::Worker::set_task_labels(TaskLabelsByAddress labels) {
+void PolicyEnforcer::Worker::set_task_labels(TaskLabelsByAddress labels, WaitingTasks waiting) {
   task_labels_ = std::move(labels);
+  waiting_ = std::move(waiting);
+  apply_task_labels();
+}
+
+void PolicyEnforcer::Worker::apply_task_labels() {
   if (!is_on()) return;
   const auto directory = StateDirectory::open(settings_.directory);
   if (!directory) return;
   if (!save_task_labels(*directory) || labels_changed_) reconcile();
 }
 
+/// Without a lease, muster-cni holds new containers. The next tick admits them if it has failed.
+void PolicyEnforcer::Worker::update_leases(const StateDirectory& directory) {
+  std::map<std::string, UniqueFd> previous = std::exchange(leases_, {});
+  for (const std::string& network : settings_.node.policy_task_label_networks) {
+    if (task_knowledge().expects_labels(network)) continue;
+    UniqueFd& lease = leases_[network] = std::move(previous[network]);
+    if (!lease.valid()) lease = directory.lease_open_starts(network);
+  }
+}
+
 Result<void> PolicyEnforcer::Worker::save_task_labels(const StateDirectory& directory) {
+  update_leases(directory);
   const auto previous = directory.task_labeled_containers();
   const bool is_current = settings_.containers_complete;
   docker_links_ = read_docker_links(settings_.node);
-  auto current =
-      task_labeled_containers(directory.containers(), task_labels_, is_current, previous);
+  const std::vector<ContainerFile> files = directory.containers();
+  auto current = task_labeled_containers(files, task_labels_, is_current, previous);
   const auto docker =
       docker_containers(settings_.node, task_labels_, is_current, docker_links_, previous);
   current.insert(current.end(), docker.begin(), docker.end());
-  if (current == previous) return {};
-  // The connections that a container accepted before its labels were known must end.
-  sweep_due_ = labels_changed_ = true;
-  return directory.save_task_labeled_containers(current);
+  if (current != previous) {
+    // The connections that a container accepted before its labels were known must end.
+    sweep_due_ = labels_changed_ = true;
+    if (auto saved = directory.save_task_labeled_containers(current); !saved) return saved;
+  }
+  return save_admitted(directory, {files, docker, docker_links_});
+}
+
+Result<void> PolicyEnforcer::Worker::save_admitted(const StateDirectory& directory,
+                                                   const PresentContainers& present) {
+  const auto previous = directory.admitted_containers();
+  const auto current =
+      admit_containers(settings_.node, task_knowledge(), present, previous, admitted_networks_);
+  if (current != previous) {
+    labels_changed_ = true;
+    if (auto saved = directory.save_admitted_containers(current); !saved) return saved;
+  }
+  admitted_ = admitted_docker_addresses(current);
+  if (docker_links_) admitted_networks_ = settings_.node.policy_task_label_networks;
+  return {};
 }
 
 void PolicyEnforcer::Worker::reconcile() {
@@ -360,8 +410,21 @@ void PolicyEnforcer::Worker::watch_links() {
   link_descriptor_.async_wait(Descriptor::wait_read, [this](const ErrorCode& error) {
     if (error) return;
     link_events_->drain();
-    if (read_docker_links(settings_.node) != docker_links_) set_task_labels(task_labels_);
+    check_links(kFirstAddressPoll);
     watch_links();
+  });
+}
+
+void PolicyEnforcer::Worker::check_links(Duration next_poll) {
+  if (read_docker_links(settings_.node) != docker_links_) apply_task_labels();
+  const auto lacks_address = [](const DockerLink& link) { return link.addresses.empty(); };
+  if (settings_.node.policy_task_label_networks.empty() || next_poll >= kPolicyTick ||
+      !docker_links_ || std::ranges::none_of(*docker_links_, lacks_address)) {
+    return;
+  }
+  address_timer_.expires_after(next_poll);
+  address_timer_.async_wait([this, next_poll](const ErrorCode& error) {
+    if (!error) check_links(2 * next_poll);
   });
 }
 
@@ -393,7 +456,8 @@ void PolicyEnforcer::Worker::tick() {
     if (ticking_) schedule_tick();
     return;
   }
-  if (read_docker_links(settings_.node) != docker_links_) set_task_labels(task_labels_);
+  if (read_docker_links(settings_.node) != docker_links_) apply_task_labels();
+  for (const auto& entry : leases_) StateDirectory::renew_lease(entry.second);
   const auto directory = StateDirectory::open(settings_.directory);
   const bool files_changed = directory && directory->containers_version() != containers_version_;
   if (!error_.empty() || now - last_check_ >= kPolicyCheckInterval ||
@@ -481,6 +545,7 @@ void PolicyEnforcer::Worker::send_report() {
                 .repaired = std::exchange(repaired_, false),
                 .containers = containers_,
                 .docker_links = docker_links_,
+                .admitted = admitted_,
                 .counts = {},
                 .denials = {}};
   if (table_) report.closed_without_file = table_->closed_without_file();
@@ -501,8 +566,10 @@ void PolicyEnforcer::Worker::send_report() {
 }
 
 PolicyEnforcer::PolicyEnforcer(boost::asio::any_io_executor control,
-                               std::function<void(Report)> on_report, bool was_on)
-    : worker_{std::make_unique<Worker>(std::move(control), std::move(on_report), was_on)} {}
+                               std::function<void(Report)> on_report, bool was_on,
+                               std::vector<std::string> task_label_networks)
+    : worker_{std::make_unique<Worker>(std::move(control), std::move(on_report), was_on,
+                                       std::move(task_label_networks))} {}
 
 PolicyEnforcer::~PolicyEnforcer() = default;
 
@@ -522,10 +589,11 @@ void PolicyEnforcer::configure(Settings settings, Memberships containers,
   });
 }
 
-void PolicyEnforcer::set_task_labels(TaskLabelsByAddress labels) {
-  worker_->post([worker = worker_.get(), labels = std::move(labels)]() mutable {
-    worker->set_task_labels(std::move(labels));
-  });
+void PolicyEnforcer::set_task_labels(TaskLabelsByAddress labels, WaitingTasks waiting) {
+  worker_->post(
+      [worker = worker_.get(), labels = std::move(labels), waiting = std::move(waiting)]() mutable {
+        worker->set_task_labels(std::move(labels), std::move(waiting));
+      });
 }
 
 void PolicyEnforcer::update(MembershipChanges changes, RemoteChanges protected_containers) {

@@ -11,6 +11,7 @@
 #include <boost/asio/any_io_executor.hpp>
 
 #include "network/core/docker_containers.hpp"
+#include "network/core/new_containers.hpp"
 #include "network/io/policy/policy_table.hpp"
 
 namespace muster::network {
@@ -29,6 +30,7 @@ class PolicyEnforcer {
     std::set<IpAddress> own;     // this node's addresses
     bool nodes_complete = false;
     bool containers_complete = false;  // see PolicyPeers
+    bool has_recent_tasks = false;     // a task that Mesos has just launched would be known
     friend bool operator==(const Settings&, const Settings&) = default;
   };
 
@@ -39,6 +41,7 @@ class PolicyEnforcer {
     std::shared_ptr<const std::vector<ContainerFile>> containers;  // never null
     DockerLinks docker_links = {};
     std::set<IpAddress> closed_without_file = {};
+    std::set<IpAddress> admitted = {};  // see admitted_docker_addresses()
     // These are the increases since the previous report.
     PolicyCounts counts;
     std::map<Denial, std::uint64_t> denials;  // 0 for a connection that was found open
@@ -46,8 +49,9 @@ class PolicyEnforcer {
   };
 
   /// `was_on`: policy was on when the daemon last ran, so missing tables have been flushed.
+  /// `task_label_networks` are those of that run's node file.
   PolicyEnforcer(boost::asio::any_io_executor control, std::function<void(Report)> on_report,
-                 bool was_on);
+                 bool was_on, std::vector<std::string> task_label_networks);
   /// Leaves the tables in place.
   ~PolicyEnforcer();
   PolicyEnforcer(const PolicyEnforcer&) = delete;
@@ -57,7 +61,7 @@ class PolicyEnforcer {
   /// Replaces all containers of other nodes, together with the settings.
   void configure(Settings settings, Memberships containers, RemoteContainers protected_containers);
   void update(MembershipChanges changes, RemoteChanges protected_containers);
-  void set_task_labels(TaskLabelsByAddress labels);
+  void set_task_labels(TaskLabelsByAddress labels, WaitingTasks waiting);
 
  private:
   class Worker;

@@ -16,13 +16,14 @@
 #include "base/sha1.hpp"
 #include "base/text.hpp"
 #include "network/core/docker_containers.hpp"
+#include "network/core/new_containers.hpp"
 #include "network/io/policy/policy_egress.hpp"
 #include "network/io/policy/policy_table.hpp"
 
 namespace muster::network::policy_schema {
 namespace {
 
-/// Increment this with every change to the rules, so that existing tables are replaced.
+/// Increment this with every change to the base rules, so that existing tables are replaced.
 constexpr int kPolicySchema = 5;
 
 /// After DNAT (-100), and after IPVS (-98) in the output hook.
@@ -373,6 +374,15 @@ void Writer::add_destination_chain(const NodeFile& node, const std::vector<Prefi
     if (!node.policy_default_deny) break;
     rule(kDestinationChain, [&] {  // a Docker container that Mesos has not reported
       match_destination(subnet);
+      jump(NFT_GOTO, kDenyChain);
+    });
+  }
+  for (const Prefix& subnet : held_docker_subnets(node, ip_family_)) {
+    add_set(kAdmitted);
+    rule(kDestinationChain, [&] {
+      match_destination(subnet);
+      load_destination(nft::kReg);
+      must_not_be_in(kAdmitted);
       jump(NFT_GOTO, kDenyChain);
     });
   }

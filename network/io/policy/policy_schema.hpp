@@ -20,7 +20,8 @@ inline constexpr const char* kContainers = "containers";  // protected address -
 inline constexpr const char* kKnown = "known";            // the addresses of all containers
 inline constexpr const char* kNodes = "nodes";
 inline constexpr const char* kEdges = "edges";
-inline constexpr const char* kRelays = "relays";  // see relay_address()
+inline constexpr const char* kRelays = "relays";      // see relay_address()
+inline constexpr const char* kAdmitted = "admitted";  // see admitted_docker_addresses()
 // The names of all sets of RemoteElements begin with kRemotePrefix.
 inline constexpr std::string_view kRemotePrefix = "remote_";
 inline constexpr std::string_view kBlockedPortsPrefix = "remote_blocked_";

@@ -6,6 +6,7 @@
 #include "base/io/nft/tables.hpp"
 #include "base/io/rtnetlink.hpp"
 #include "network/core/addresses.hpp"
+#include "network/core/new_containers.hpp"
 #include "network/io/policy/policy_schema.hpp"
 #include "network/io/rules_schema.hpp"
 
@@ -129,6 +130,15 @@ PolicyChains add_local_containers(const NodeFile& node, const std::vector<Contai
   return chains;
 }
 
+void add_admitted(const NodeFile& node, const std::set<IpAddress>& admitted, Family family,
+                  PolicyContents& wanted) {
+  if (held_docker_subnets(node, family).empty()) return;
+  std::set<IpAddress>& members = wanted.sets[schema::kAdmitted];
+  for (const IpAddress& address : admitted) {
+    if (address.family() == family) members.insert(address);
+  }
+}
+
 nft::TableSpec table_spec(netlink::Socket& socket, const NodeFile& node, Family family,
                           const PolicyContents& wanted, const PolicyChains& chains) {
   const auto structure = [&, family](netlink::Writer& out) {
@@ -156,6 +166,11 @@ Result<PolicyTable> PolicyTable::open() {
   auto routes = netlink::Socket::open(NETLINK_ROUTE);
   if (!routes) return routes.error();
   return PolicyTable{std::move(*socket), std::move(*routes)};
+}
+
+bool PolicyTable::exists() {
+  const auto table = nft::read_table(socket_, Family::v4, kPolicyTable);
+  return table && table->there;
 }
 
 bool PolicyTable::has_current_table(const NodeFile& node, Family family) {
@@ -215,6 +230,8 @@ void PolicyTable::keep_closed_without_file(const PolicyContents& present, Policy
 Result<nft::TableChange> PolicyTable::apply(const NodeFile& node, const PolicyPeers& peers,
                                             const StateDirectory& directory,
                                             nft::TableChange limit) {
+  // In this order, an admitted container is never seen without its labels.
+  const std::set<IpAddress> admitted = admitted_docker_addresses(directory.admitted_containers());
   const std::vector<ContainerFile> files = directory.containers_with_task_labels();
   auto largest = nft::TableChange::none;
   Memberships all_remote;
@@ -229,6 +246,7 @@ Result<nft::TableChange> PolicyTable::apply(const NodeFile& node, const PolicyPe
     find_remote_members(node, peers, *present, family, remote);
     const PolicyChains chains = add_local_containers(node, files, family, wanted, remote);
     keep_closed_without_file(*present, wanted);
+    add_admitted(node, admitted, family, wanted);
     for (const auto& [address, group] : remote) add_member(address, group, wanted);
     add_nodes(peers, *present, family, ranges_in_use(node, chains), wanted);
     add_remote_elements(node, peers, *present, family, wanted);

@@ -53,6 +53,8 @@ class PolicyTable {
   /// Opens sockets in the calling thread's network namespace.
   static Result<PolicyTable> open();
 
+  /// Returns false if the IPv4 table is missing or unreadable.
+  bool exists();
   /// Applies the labels of a new container, whose file must already exist.
   Result<void> add(const NodeFile& node, const ContainerFile& container,
                    const StateDirectory& directory);

@@ -63,6 +63,7 @@ def vip_addresses(cluster, name):
 
 
 def test_page_quotes_the_example():
+    assert "mode" not in code_block("toml"), "the cluster must use the default mode"
     assert json.loads("{" + code_block("json") + "}")["networks"] == APPS["/blue/db"]["networks"]
 
 

@@ -121,7 +121,7 @@ TEST_CASE("the policy labels of a task are kept, however their keys are spelled"
   };
   CHECK(labels_of(label("muster_group", " db ") + ',' +
                   label("org.apache.aurora.metadata.MUSTER_ALLOW", "web:80")) ==
-        Labels{{"MUSTER_ALLOW/", "web:80"}, {"MUSTER_GROUP/", "db"}});
+        Labels{{"MUSTER_ALLOW/", "web:80"}, {"MUSTER_GROUP/", "db"}, {"MUSTER_NETWORKS/", ""}});
   CHECK(labels_of(label("MUSTER_GROUP", "db")).at("MUSTER_ALLOW/").empty());
   CHECK(labels_of(label("MUSTER_ALLOW", std::string(kMaxEdgeLabel + 1, 'a')))
             .at("MUSTER_ALLOW/")
