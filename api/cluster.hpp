@@ -72,8 +72,8 @@ struct Task {
   std::string health;
   std::string health_reason;
   bool host_down = false;
-  bool agent_unseen = false;       // the Mesos agent is unreachable from the master
-  std::string exclusion = "none";  // older daemons do not send this key
+  bool agent_unseen = false;  // the Mesos agent is unreachable from the master
+  std::string exclusion = "none";
   Strings addresses;
   std::vector<TaskPort> ports;
   std::string app = {};

@@ -70,7 +70,7 @@ BOOST_DESCRIBE_STRUCT(Keys, (), (ok, file, alive, keys, absent, publishers, id, 
 
 struct UndrainedNode {
   std::string address;
-  std::string reason;  // "outdated", "daemon_down" or "other_state"
+  std::string reason;  // "daemon_down" or "other_state"
 };
 BOOST_DESCRIBE_STRUCT(UndrainedNode, (), (address, reason))
 

@@ -56,12 +56,10 @@ struct Networks {
   std::uint64_t mended = 0;  // the number of repairs to kernel entries
   Strings problems;
   Strings without;  // nodes with no overlay network configured
-  Strings too_old;  // nodes whose version does not support overlay networks
   std::vector<StaleContainer> restart;
   std::vector<Network> networks;
 };
 BOOST_DESCRIBE_STRUCT(Networks, (),
-                      (address, port, mtu, works, mended, problems, without, too_old, restart,
-                       networks))
+                      (address, port, mtu, works, mended, problems, without, restart, networks))
 
 }  // namespace muster::api

@@ -7,7 +7,7 @@ namespace muster::api {
 
 struct PolicyNode {
   std::string node;
-  std::string mode;              // off, audit, enforce or unsupported
+  std::string mode;              // off, audit or enforce
   std::uint64_t containers = 0;  // that have a group
 };
 BOOST_DESCRIBE_STRUCT(PolicyNode, (), (node, mode, containers))

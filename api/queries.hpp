@@ -71,7 +71,7 @@ struct Connectivity {
   std::uint64_t tries = 0;  // the maximum number of peers that a node tests
   std::string vip;
   std::vector<FailedPath> failed;
-  Omittable<Strings> untested = {};  // omitted by daemons that do not test the tasks' ports
+  Omittable<Strings> untested = {};
 };
 BOOST_DESCRIBE_STRUCT(Connectivity, (), (good, nodes, tries, vip, failed, untested))
 

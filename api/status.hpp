@@ -83,10 +83,8 @@ struct MarathonStatus {
   bool asks = false;  // this node monitors Marathon
   std::vector<MarathonFramework> marathons;
   std::vector<MarathonServer> servers;
-  Strings nodes_without;  // nodes that cannot apply Marathon's health checks
 };
-BOOST_DESCRIBE_STRUCT(MarathonStatus, (),
-                      (wanted, answered, asks, marathons, servers, nodes_without))
+BOOST_DESCRIBE_STRUCT(MarathonStatus, (), (wanted, answered, asks, marathons, servers))
 
 /// Has only `enabled` if gossip is disabled.
 struct GossipStatus {
@@ -96,13 +94,12 @@ struct GossipStatus {
   Omittable<std::string> publisher = {};
   Omittable<std::uint64_t> members_alive = {};
   Omittable<std::uint64_t> members_known = {};
-  Omittable<std::uint64_t> held_host_deaths = {};
   Omittable<std::string> never_publishes = {};  // why this node cannot become the publisher
   Omittable<std::string> last_error = {};
 };
 BOOST_DESCRIBE_STRUCT(GossipStatus, (),
-                      (enabled, id, role, publisher, members_alive, members_known, held_host_deaths,
-                       never_publishes, last_error))
+                      (enabled, id, role, publisher, members_alive, members_known, never_publishes,
+                       last_error))
 
 struct ClusterStatus {
   bool complete = true;  // a client trusts the state unless the daemon reports it as incomplete
@@ -204,8 +201,8 @@ struct Status {
   std::vector<Impairment> impaired;  // no problem of this node, so it does not affect `ready`
   std::uint64_t more_impaired = 0;   // entries that `impaired` omits
   AppsStatus apps;
-  std::optional<Strings> waiting_for;  // what `status --wait` waits for; missing before 0.5.0
-  Strings restart_pending;             // the changed keys that only a restart applies
+  Strings waiting_for;      // what `status --wait` waits for
+  Strings restart_pending;  // the changed keys that only a restart applies
 };
 BOOST_DESCRIBE_STRUCT(Status, (),
                       (version, uptime_seconds, problems, ready, not_ready, node, observation,

@@ -47,13 +47,8 @@ inline constexpr std::array kRegularTags{
 /// regular tags omits it.
 inline constexpr std::string_view kAppFactsTag = "app_facts";
 
-/// to_string(cluster::Provenance). Releases before 0.5.0 lack it.
+/// to_string(cluster::Provenance). It travels in gossip::Profile::extra, and so does not count
+/// toward the limit.
 inline constexpr std::string_view kReplicaKey = "replica";
-/// The corresponding tag of release 0.4.0. Only its flag for provisional state is still used.
-inline constexpr std::string_view kLegacyProvenanceKey = "provenance";
-
-/// The tags that travel in gossip::Profile::extra, in this order, and so do not count toward the
-/// limit. Earlier releases pass on those that they do not know.
-inline constexpr std::array kExtraTags{kLegacyProvenanceKey, kReplicaKey};
 
 }  // namespace muster

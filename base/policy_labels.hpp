@@ -19,7 +19,7 @@ inline std::string group_key(std::string_view network) {
   return std::string{kGroupLabel}.append("/").append(network);
 }
 
-/// The same for MUSTER_ALLOW. Publishers since 0.4.0 always set both keys or neither.
+/// The same for MUSTER_ALLOW. A publisher sets both keys or neither.
 inline std::string allow_key(std::string_view network) {
   return std::string{kAllowLabel}.append("/").append(network);
 }

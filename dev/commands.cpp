@@ -66,9 +66,7 @@ int say(const std::string& name, const json::object& request) {
     ::unsetenv(proxy);
   }
   ::setenv("PATH", shown(answer.body, "path").c_str(), 1);
-  if (answer.body.contains("config")) {  // a cluster of an earlier release does not send it
-    ::setenv("MUSTER_CONFIG_FILE", shown(answer.body, "config").c_str(), 1);
-  }
+  ::setenv("MUSTER_CONFIG_FILE", shown(answer.body, "config").c_str(), 1);
   std::vector<char*> words;
   words.reserve(argv.size() + 1);
   for (const std::string& word : argv) words.push_back(const_cast<char*>(word.c_str()));

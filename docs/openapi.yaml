@@ -1117,7 +1117,7 @@ components:
           description: Identifier of the problem, explained under "Problem kinds" in reference/problems.md.
           type: string
           enum: [address, no_state, kernel, self_test, left_behind, rules_changed, dns, cluster_conflict, cut_off, gossip, state_old, agent_silent, marathon,
-            tasks_held, hosts_held, nodes_down, agents_unseen, agents_untold, vips_declared, vips_single, vips_empty, edge, route_shadowed,
+            tasks_held, old_release, nodes_down, agents_unseen, agents_untold, vips_declared, vips_single, vips_empty, edge, route_shadowed,
             networks, bgp, direct_return, docker, policy, ports, limits, descriptors, upstreams, resolver, config, not_saved, certificates, namespaces]
         level:
           description: "`bad` if service is impaired, `warn` if the node works but needs attention."
@@ -1203,7 +1203,7 @@ components:
     MarathonStatus:
       description: State of Marathon health checks.
       type: object
-      required: [wanted, answered, asks, marathons, servers, nodes_without]
+      required: [wanted, answered, asks, marathons, servers]
       properties:
         wanted:
           description: True if any node is configured to query Marathon.
@@ -1268,10 +1268,6 @@ components:
               last_error:
                 description: Current error, or empty.
                 type: string
-        nodes_without:
-          description: Addresses of nodes whose muster version ignores Marathon health checks.
-          type: array
-          items: {type: string}
 
     GossipStatus:
       description: Cluster membership. The optional keys are present only if gossip is enabled.
@@ -1296,9 +1292,6 @@ components:
           type: integer
         members_known:
           description: Number of known nodes in any status.
-          type: integer
-        held_host_deaths:
-          description: Deprecated; always 0.
           type: integer
         never_publishes:
           description: Reason why this node cannot become the publisher although it is configured as an observer, or empty.
@@ -2584,7 +2577,7 @@ components:
     Networks:
       description: Overlay networks. Values are empty, 0 or false on a node without an overlay network.
       type: object
-      required: [address, port, mtu, works, mended, problems, without, too_old, networks]
+      required: [address, port, mtu, works, mended, problems, without, networks]
       properties:
         address:
           description: Address of this node.
@@ -2607,10 +2600,6 @@ components:
           items: {type: string}
         without:
           description: Addresses of live nodes that have no network configured.
-          type: array
-          items: {type: string}
-        too_old:
-          description: Addresses of live nodes whose muster version does not support overlay networks.
           type: array
           items: {type: string}
         restart:
@@ -2701,7 +2690,7 @@ components:
                         reason:
                           description: Why this path is in use; see docs/guides/routing.md.
                           type: string
-                          enum: [verified, probing, no_response, other_segment, no_route, blocked_locally, not_offered, unsupported, daemon_down]
+                          enum: [verified, probing, no_response, other_segment, no_route, blocked_locally, not_offered, daemon_down]
                         detail:
                           description: An explanation of the reason.
                           type: string
@@ -2795,9 +2784,9 @@ components:
                 description: Address of the node.
                 type: string
               mode:
-                description: Policy mode; `unsupported` for an older release.
+                description: Policy mode.
                 type: string
-                enum: ["off", audit, enforce, unsupported]
+                enum: ["off", audit, enforce]
               containers:
                 description: Containers that have a group.
                 type: integer

@@ -13,7 +13,6 @@
 namespace muster::host {
 namespace {
 
-/// For a rollback, deploy/package/services.sh replaces the command that sets the address.
 constexpr std::string_view kUnitStart = R"([Unit]
 Description=Route cluster names from systemd-resolved to muster
 ConditionPathExists=/etc/systemd/resolved.conf.d/muster.conf
@@ -69,7 +68,7 @@ std::string unit_text(const ResolvedUnitSettings& unit) {
           ? std::string{kSetDomains}
           : "sh -c 'if systemctl is-active --quiet muster; then set -- \"$$@\" \"~.\"; fi; exec " +
                 std::string{kSetDomains} + " \"$$@\"' sh";
-  // resolved_conflict() searches for the lists in this form, also in release 0.5.0.
+  // resolved_conflict() searches for the lists in this form.
   const std::string summary =
       kSummaryStart + unit.domains_if_running + "; else" + unit.domains_if_stopped + "; fi\n";
   return installed_file_header() + std::string{kUnitStart} + std::string{kSetAnchors} +

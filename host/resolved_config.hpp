@@ -12,7 +12,7 @@
 /// gets a dedicated interface, and all other names keep their servers and their encryption.
 namespace muster::host {
 
-/// Enables the unit. Earlier releases can remove this file, and thereby the registration.
+/// Enables the unit. Without this file, the registration has no effect.
 inline constexpr const char* kResolvedDropIn = "etc/systemd/resolved.conf.d/muster.conf";
 inline constexpr const char* kResolvedUnit = "etc/systemd/system/muster-resolved.service";
 inline constexpr const char* kResolvedUnitLink =

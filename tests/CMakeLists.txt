@@ -4,7 +4,7 @@
 #   unit, sim, scenario, e2e, fuzz       the kind of test
 #   parsers, threads                     the stage asan also runs the test
 #   large                                that stage omits the test
-#   upgrades                             the test has cases with an earlier release; the stage upgrades also runs it
+#   upgrades                             the test has cases with the last release; the stage upgrades also runs it
 #   prerequisites                        with the label long: the stage prerequisites runs the test
 #   timing, bpf, vm, docker, page, alerts, extended, lint, long
 #                                        tests/run leaves the test to tests/stage, like those of the area hosts

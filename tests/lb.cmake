@@ -85,7 +85,7 @@ muster_pytest("namespaces: a daemon without CAP_SYS_ADMIN serves a container tha
 muster_pytest("lb: without a usable driver, DNS serves all names except those of VIPs" e2e/lb/unbalanced_test.py TIMEOUT 120)
 muster_pytest("lb: exhausted source ports are named" e2e/lb/source_ports_test.py)
 muster_pytest("lb: a VIP whose backends all fail is a problem until one recovers" e2e/lb/vip_outage_test.py)
-muster_pytest("lb: least_connections and canaries, also with an earlier release" e2e/lb/balancing_test.py)
+muster_pytest("lb: least_connections and canaries" e2e/lb/balancing_test.py)
 muster_pytest("lb: a restart keeps the backends, and flows to a missing VIP are flushed" e2e/lb/lb_restart_test.py SELECT "not slow")
 muster_pytest("lb: a restart does not hide a VIP without backends, or wait for a dead agent" e2e/lb/lb_restart_test.py SELECT slow LABELS long TIMEOUT 600)
 muster_pytest("lb: VIP and egress connections that begin during a firewall reload complete" e2e/lb/firewall_reload_test.py)

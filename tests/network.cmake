@@ -20,8 +20,6 @@ muster_pytest("network: faults are repaired or reported" e2e/network/network_hea
 muster_pytest("network: containers survive changes of ranges, addresses and routes" e2e/network/network_changes_test.py TIMEOUT 500)
 muster_pytest("network: running containers keep working" e2e/network/network_running_test.py TIMEOUT 500)
 muster_pytest("network: host firewalls are reported or opened" e2e/network/network_firewall_test.py TIMEOUT 400)
-muster_pytest("network: nodes of a release without the overlay are excluded and reported" e2e/network/network_older_test.py
-  LABELS e2e extended)
 muster_pytest("network: nodes migrate from the DC/OS overlay one at a time" e2e/network/network_adopt_test.py)
 muster_pytest("network: containers with two networks resolve names while their daemon is stopped" e2e/network/container_dns_test.py)
 muster_pytest("network: a saved nftables ruleset loads and carries traffic" e2e/network/saved_ruleset_test.py)
@@ -47,7 +45,7 @@ muster_pytest("network: direct return keeps connections when entry nodes change"
   SELECT "${main_entry_node_cases}" LABELS extended TIMEOUT 600)
 muster_pytest("network: direct return keeps connections through failures, drains and restarts" e2e/routing/entry_nodes_test.py
   SELECT "not (${main_entry_node_cases})" LABELS long TIMEOUT 900)
-muster_pytest("network: an upgrade to direct return and its rollback break no connection" e2e/routing/direct_return_upgrade_test.py
+muster_pytest("network: an upgrade and a rollback break no connection with direct return" e2e/routing/direct_return_upgrade_test.py
   LABELS long TIMEOUT 600)
 if(MUSTER_BPF)
   muster_pytest("bpf: outside clients reach announced VIPs" e2e/routing/lb_outside_test.py LABELS bpf TIMEOUT 500)
@@ -63,7 +61,7 @@ muster_pytest("policy: a sample of callers keep their identity on every path" e2
 muster_pytest("policy: all callers keep their identity on every path" e2e/policy/policy_matrix_test.py LABELS long TIMEOUT 3000)
 set_property(TEST "policy: all callers keep their identity on every path" APPEND PROPERTY ENVIRONMENT POLICY_MATRIX=all)
 muster_pytest("docker: a sample of the reachability table" docker/reachability_test.py SELECT "sample and not long" LABELS docker TIMEOUT 600)
-muster_pytest("docker: the reachability table, with both engines and earlier releases" docker/reachability_test.py SELECT "not sample" LABELS long TIMEOUT 1800)
+muster_pytest("docker: the reachability table, with both engines and the last release" docker/reachability_test.py SELECT "not sample" LABELS long TIMEOUT 1800)
 muster_pytest("policy: a sample of Docker callers and targets" docker/docker_policy_test.py SELECT "sample and not long" LABELS docker TIMEOUT 600)
 muster_pytest("policy: all Docker callers and targets, with both engines" docker/docker_policy_test.py SELECT whole LABELS long TIMEOUT 1800)
 muster_pytest("policy: the example of the manual isolates two tenants" e2e/policy/policy_example_test.py)

@@ -20,12 +20,10 @@ from testkit import wait_until
 from testkit.api import Api
 from testkit.cluster import Cluster, app
 from testkit.netns import Namespace
-from testkit.releases import LAST_RELEASE
 
 Row: Any = None  # set by bench/run
 SERF_ROW, RELEASE_ROW, MEMBERS_ROW = ROWS = ["idle.serf", "idle.release", "idle.members"]
 MAX_SERF_RATIO = 3
-MAX_RELEASE_RATIO = 0.9 if LAST_RELEASE == "0.8.0" else RELEASE_TOLERANCE  # 0.8.0 does avoidable work
 MAX_MEMBERS_RATIO = 1.2
 
 
@@ -83,6 +81,6 @@ def run(bench: Any) -> list[Any]:
 
     per_node = f"idle CPU per node, {nodes} nodes, with scrapes"
     comparisons = {SERF_ROW: (per_node, "muster", "serf", "Serf", MAX_SERF_RATIO),
-                   RELEASE_ROW: (per_node, "muster", "release", RELEASE_BASELINE, MAX_RELEASE_RATIO),
+                   RELEASE_ROW: (per_node, "muster", "release", RELEASE_BASELINE, RELEASE_TOLERANCE),
                    MEMBERS_ROW: (f"idle CPU of the control thread, {many:,} members", "many", "few", f"{few} members", MAX_MEMBERS_RATIO)}
     return [row(name, *comparisons[name]) for name in ROWS if name in wanted]

@@ -31,7 +31,7 @@ def install(program: pathlib.Path, node: Namespace, address: str, state: bytes, 
             daemon.until(READY, STARTUP_SECONDS)
             wait_until(lambda: json.loads(daemon.get("/v1/status"))["lb"]["backends"] == backends, "the kernel has all backends",
                        timeout=STARTUP_SECONDS)
-            wait_until(lambda: node.sh(f"ip route show {VIP_RANGE}"), "the VIP range has a route")  # older releases are ready earlier
+            wait_until(lambda: node.sh(f"ip route show {VIP_RANGE}"), "the VIP range has a route")
         finally:
-            daemon.process.kill()  # a clean shutdown of 0.4.0 would remove its rules for DNS
+            daemon.process.kill()  # the caller measures the rules as the running daemon had them
             daemon.end()

@@ -237,7 +237,7 @@ PlanStep plan_docker_proxy(const config::Config& config, const DockerEngine& eng
         "dockerd runs with --userland-proxy, which bypasses network policy; remove the option, and "
         "restart Docker";
     if (config.policy.mode == "enforce") return conflict;
-    // Release 0.6.0 accepted the option during an audit, so an error would stop the upgrade.
+    // An audit blocks no connection, so the option must not stop the installation.
     print("warning: " + conflict + '\n');
     return {};
   }

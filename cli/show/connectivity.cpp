@@ -15,12 +15,9 @@ std::string show_connectivity(const api::Connectivity& test) {
   }
   std::string notes;
   for (const std::string& note : *test.untested) notes += "not tested: " + printable(note) + '\n';
-  if (!test.untested.has_value()) {
-    notes = "not tested: the ports of tasks and Mesos agents, because this daemon is too old\n";
-  }
   if (!test.failed.empty()) return table(rows) + notes;
-  // In a large cluster, each node tests only some peers. Older daemons do not report the limit.
-  const bool all = test.tries == 0 || test.nodes <= test.tries + 1;
+  // In a large cluster, each node tests only some peers.
+  const bool all = test.nodes <= test.tries + 1;
   return plural(test.nodes, "node") + ": each reaches " +
          (all ? "every other node" : std::to_string(test.tries) + " others") + " over UDP and TCP" +
          (test.vip.empty() ? "; no VIP available to test"

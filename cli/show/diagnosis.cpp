@@ -16,13 +16,7 @@ Result<Document, AskError> fetch_diagnosis(const Target& target, const std::stri
   const auto response = ask_daemon(target, path + (probe ? "&probe=true" : ""));
   if (response) return api::from_json<Document>(*response);
   AskError error = response.error();
-  if (error.status == kHttpNotFound && !error.said.starts_with("no app")) {
-    error.line = "the daemon at " + to_string(target.daemon) +
-                 " is older than this command; restart it after the upgrade, or run the command on "
-                 "its own node";
-  } else if (error.status == kHttpNotFound) {
-    error.line = error.said;
-  }
+  if (error.status == kHttpNotFound && error.said.starts_with("no app")) error.line = error.said;
   return error;
 }
 
@@ -97,12 +91,9 @@ void replace_with_app_ids(const Target& target, const std::vector<std::string*>&
   }
   std::map<std::string, std::set<std::string>> ids;
   for (const std::string& path : app_list_paths(wanted)) {
-    bool is_unfiltered = false;  // releases before 0.6.0 ignore `name`
     for (const api::AppSummary& app : fetch_or_empty<api::Apps>(target, path)) {
-      const bool is_new = ids[app.name].insert(app.id).second;
-      is_unfiltered = is_unfiltered || !is_new || !wanted.contains(app.name);
+      ids[app.name].insert(app.id);
     }
-    if (is_unfiltered) break;
   }
   for (std::string* name : names) {
     const auto found = ids.find(*name);

@@ -26,30 +26,19 @@ bool has_node_with_other_state(const boost::json::value& response) {
 }
 
 /// Warns about the nodes that do not apply the change. Returns the exit status.
-int report_drain_scope(const api::Drain& response, bool drained) {
+int report_drain_scope(const api::Drain& response) {
   if (!response.gossip) {
     return complain(
         "gossip is disabled, so only this node applies the change; repeat the command "
         "on every other node",
         kGood);
   }
-  api::Strings outdated;
   api::Strings down;
   api::Strings separated;
   for (const api::UndrainedNode& node : response.ignored_by) {
-    api::Strings& addresses = node.reason == "outdated"      ? outdated
-                              : node.reason == "other_state" ? separated
-                                                             : down;
-    addresses.push_back(node.address);
+    (node.reason == "other_state" ? separated : down).push_back(node.address);
   }
   int status = kGood;
-  if (drained && !outdated.empty()) {
-    status = complain(
-        "these nodes run an earlier release and ignore drains until you upgrade "
-        "them: " +
-            join(outdated),
-        kTrouble);
-  }
   if (!down.empty()) {
     status = complain(
         "these nodes apply the change only after you start their daemon: " + join(down), kTrouble);
@@ -178,7 +167,7 @@ int set_tasks_drained(const Target& target, const DrainOptions& options, bool dr
     return kGood;
   }
   if (drained) warn_about_unserved_apps(target, changed);
-  const int status = report_drain_scope(api::from_json<api::Drain>(responses.back()), drained);
+  const int status = report_drain_scope(api::from_json<api::Drain>(responses.back()));
   return errors.empty() ? status : kFailed;
 }
 

@@ -61,11 +61,9 @@ std::string show_networks(const api::Networks& overlay) {
     out += (out.empty() ? "" : "\n") + show_network(network, overlay.address);
   }
   out += show_containers_to_restart(overlay.restart);
-  const auto list_nodes = [&out](const std::string& title, const api::Strings& nodes) {
-    if (!nodes.empty()) out += '\n' + title + ": " + printable(join(nodes)) + '\n';
-  };
-  list_nodes("nodes whose muster version does not support overlay networks", overlay.too_old);
-  list_nodes("nodes with no overlay network configured", overlay.without);
+  if (!overlay.without.empty()) {
+    out += "\nnodes with no overlay network configured: " + printable(join(overlay.without)) + '\n';
+  }
   return out;
 }
 

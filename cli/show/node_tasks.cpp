@@ -30,7 +30,7 @@ Result<api::Tasks, AskError> fetch_node_tasks(const Target& target, const std::s
   const auto response = ask_daemon(target, "/v1/tasks?node=" + escaped(wanted));
   if (!response) return response.error();
   auto tasks = api::from_json<api::Tasks>(*response);
-  // A daemon that does not apply the filter returns the tasks of the whole cluster.
+  // The filter is applied again, because an unfiltered response would drain the whole cluster.
   std::erase_if(tasks, [&wanted](const api::Task& task) {
     return task.agent_id != wanted && std::ranges::count(task.agent_addresses, wanted) == 0;
   });

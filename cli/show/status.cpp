@@ -231,9 +231,7 @@ int wait_for_node(const Target& target, unsigned seconds) {
     if (!response && is_last) return complain(response.error().line);
     if (!response) continue;
     const auto node = api::from_json<api::Status>(*response);
-    const api::Strings causes = node.waiting_for.value_or(
-        api::Strings{"the daemon still runs version " + node.version +
-                     "; restart it, but only if `muster check-config` succeeds"});
+    const api::Strings& causes = node.waiting_for;
     if (!causes.empty() && !is_last) continue;
     // `--wait 0` does not wait for a fault to end, but it needs results for the current settings.
     const bool awaits_checks = !causes.empty() && std::ranges::all_of(causes, is_unfinished_check);

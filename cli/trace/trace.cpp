@@ -127,16 +127,11 @@ void check_kernel(const KernelView& view, const std::vector<BackendState>& state
   steps.add(Verdict::bad, "kernel", differs + "; the daemon repairs this within 30 s");
 }
 
-bool has_passed_probe(const BackendState& row) {
-  if (row.probe_passed.has_value()) return *row.probe_passed;
-  return row.probe == "accepts connections";  // daemons before 0.7.0 send only this fixed value
-}
-
 void report_probes(const api::VipReport& vip, TraceReport& steps) {
   api::Strings untested;
   for (const BackendState& row : vip.backends) {
     if (!row.probe.empty()) {
-      steps.check(has_passed_probe(row), "backend", row.endpoint + ' ' + row.probe);
+      steps.check(*row.probe_passed, "backend", row.endpoint + ' ' + row.probe);
     } else if (row.takes_connections() || row.state == "ejected") {
       untested.push_back(row.endpoint);
     }
@@ -388,7 +383,6 @@ int trace(const Target& target, const TraceOptions& options) {
   if (is_url(what) && !url) {
     return complain("expected a URL like https://www.example.org/api", kUsage);
   }
-  // Earlier releases have no networks.
   ContainerTracer ways{fetch_or_empty<api::Networks>(target, "/v1/networks")};
   const bool is_address = url && IpAddress::parse(trim(url->host, "[]"));
   const bool has_vip_domain = url && trim(url->host, ".").ends_with(kVipSuffix);

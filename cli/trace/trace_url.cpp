@@ -438,9 +438,6 @@ Result<int, std::string> trace_route(const Target& target, const Url& url) {
   if (!response && response.error().status == kHttpNotFound) return describe_other_edges(target);
   if (!response) return complain(target, response.error());
   const auto ingress = api::from_json<api::Edge>(*response);
-  if (!ingress.lookup.has_value()) {
-    return complain("the daemon is older than this command, and cannot look up a URL; restart it");
-  }
   const RouteMatch match = match_route(ingress, url);
   const api::EdgeApp* const app = find_app(ingress, {match.route.app, match.route.port});
   if (app != nullptr) return UrlTracer{target, ingress, *app, url, match}.run();

@@ -770,8 +770,7 @@ void Cluster::merge_records(std::span<const RecordWrite> writes, TimePoint now,
   claims_.collect(writes);
   for (const RecordWrite& write : writes) merge_.removed_locally.erase(write.key);
   join(delta, overrides_.empty() ? apply(writes) : apply(overrides_.filter_published(writes)));
-  join(delta,
-       apply(merge_.replaced.on_received(table_, writes, published_agents_are_current_, now)));
+  join(delta, apply(merge_.replaced.on_received(table_, writes, now)));
   watch_completeness(now);
 }
 

@@ -32,8 +32,8 @@ struct NetworkPart {
   std::uint16_t mtu = 0;   // of the interface that has the address
   std::uint16_t port = 0;  // the tunnel's UDP port
   std::vector<SubnetRequest> networks;
-  /// The node's offer of direct routes, or empty. It follows the port, where earlier versions stop
-  /// reading, because a member has few metadata keys.
+  /// The node's offer of direct routes, or empty. It shares a tag with the port, because a member
+  /// has few metadata keys.
   std::string direct = {};
 
   const SubnetRequest* find(std::string_view network) const;

@@ -14,9 +14,6 @@
 
 namespace muster::cluster {
 
-/// The value that makes 0.4.0 ignore a node's records. It names no masters and no cluster.
-inline constexpr std::string_view kLegacyProvisional = "00000000 ? -P ";
-
 enum class ReplicaState : std::uint8_t {
   outdated,     // may contain tasks that the other nodes know to have ended
   provisional,  // contains only tasks that a master has reported, but may lack others
@@ -26,9 +23,6 @@ enum class ReplicaState : std::uint8_t {
 struct Provenance {
   ReplicaState state = ReplicaState::outdated;
   MesosLeader leader = {};  // the master that the replica's publisher observes
-  /// As a publisher, the node publishes a saved agent only when the master lists it. Releases
-  /// before 0.8.0 publish all saved agents.
-  bool withholds_saved_agents = false;
   friend bool operator==(const Provenance&, const Provenance&) = default;
 };
 
@@ -38,11 +32,11 @@ MesosLeader sanitized(const MesosLeader& leader);
 std::string to_string(const Provenance& provenance);
 /// Ignores further words, which later releases may add.
 std::optional<Provenance> parse_provenance(std::string_view text);
-/// Also supports members of earlier releases, which name no leader.
+/// A member without a valid tag is outdated, and names no leader.
 Provenance provenance_of(const Member& member);
 
 /// Returns true if both replicas have the same state and the same leader. The arguments are the
-/// kReplicaKey tags of this node and a peer, and the peer's kLegacyProvenanceKey tag.
-bool accepts_records(std::string_view own, std::string_view peer, std::string_view peer_legacy);
+/// kReplicaKey tags of this node and a peer.
+bool accepts_records(std::string_view own, std::string_view peer);
 
 }  // namespace muster::cluster

@@ -177,8 +177,8 @@ struct WatcherRecord {
   friend auto operator<=>(const WatcherRecord&, const WatcherRecord&) = default;
 };
 
-/// The watcher's connection to a Marathon. An older release can take over the shard and leave this
-/// record and the app statuses behind, so they apply only while `watcher` is the shard's watcher.
+/// The watcher's connection to a Marathon. After a takeover, the shard can still contain this
+/// record and the app statuses, so they apply only while `watcher` is the shard's watcher.
 struct ConnectionRecord {
   WatcherRecord watcher;
   MarathonConnection connection;

@@ -35,8 +35,8 @@ std::set<AgentId> replaced_agents(const Table& table, std::span<const Agent> cur
 
 std::vector<RecordWrite> ReplacedAgents::on_received(const Table& table,
                                                      std::span<const RecordWrite> writes,
-                                                     bool are_agents_current, TimePoint now) {
-  const bool may_remove = are_agents_current && table.unconfirmed_agents() > 0;
+                                                     TimePoint now) {
+  const bool may_remove = table.unconfirmed_agents() > 0;
   if (!may_remove && removals_.empty()) return {};
   std::vector<RecordWrite> deletions;
   std::vector<Agent> published;

@@ -29,10 +29,10 @@ class ReplacedAgents {
   /// Exceeds the time in which anti-entropy updates a peer after a partition.
   static constexpr Duration kLag{2'000};
 
-  /// Call it after `writes` were applied. `are_agents_current` is false if a publisher may publish
-  /// its saved agents, which can be the predecessors.
+  /// Call it after `writes` were applied. It relies on publishers to withhold their saved agents,
+  /// which can be the predecessors.
   std::vector<RecordWrite> on_received(const Table& table, std::span<const RecordWrite> writes,
-                                       bool are_agents_current, TimePoint now);
+                                       TimePoint now);
   /// Returns the withheld records whose time has passed.
   std::vector<RecordWrite> take_expired(TimePoint now);
   std::optional<TimePoint> next_deadline() const;

@@ -45,7 +45,6 @@ class Standing {
   void reset(ReplicaState state);
 
   ReplicaState state() const noexcept { return state_; }
-  bool is_alone() const noexcept { return alone_; }
   /// Returns true if the node may have missed changes of the Mesos cluster.
   bool has_gap(TimePoint now) const noexcept {
     return !updated_at_ || now - *updated_at_ > kMaxGap;
@@ -71,7 +70,6 @@ class Standing {
   std::optional<TimePoint> followed_at_;  // when this node was last established, and had no term
   std::optional<TimePoint> probation_since_;
   std::optional<Silence> silence_;
-  bool alone_ = true;
   bool is_updated_ = false;    // the last update() has set updated_at_
   bool is_following_ = false;  // the last update() has set followed_at_
 };

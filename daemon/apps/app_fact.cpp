@@ -79,12 +79,6 @@ std::optional<AppFact> from_api(const api::AppFact& fact, TimePoint now) {
     out.next_step = fact.detail.substr(separator + 2);
     out.detail.resize(separator);
   }
-  if (!fact.reason.empty()) return out;
-  // Version 0.5.0 sends neither `reason` nor `partial`.
-  out.is_partial = !have_nearly_all_failed(out);
-  if (out.kind == FactKind::backends) {
-    out.reason = fact.detail == "refused" ? Reason::connection_refused : Reason::connection_timeout;
-  }
   return out;
 }
 

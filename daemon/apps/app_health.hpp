@@ -50,7 +50,7 @@ api::AppHealth to_api(const AppRecord& record);
 AppFinding assess_route(const AppFact& fact);
 /// Returns true if the tasks that these failures concern have since recovered or been replaced.
 bool is_resolved(const TrackedApp& app, const AppFact& fact, TimePoint now);
-/// Returns true for route errors that no verdict needs. Release 0.5.0 would still count them.
+/// Returns true for route errors that no verdict needs.
 bool is_obsolete(const TrackedApp& app, const AppFact& fact);
 
 /// Returns a fact for each app whose edge nodes are all on hosts that are down.

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/gossip_tags.hpp"
 #include "base/io/periodic.hpp"
 #include "base/io/task_group.hpp"
 #include "base/io/token.hpp"
@@ -21,9 +20,7 @@ constexpr Duration kGroupQueryInterval{2'000};           // while a node has not
 EdgeNodeList find_edge_nodes(const std::vector<Member>& members) {
   EdgeNodeList nodes;
   for (const Member& member : members) {
-    if (member.tag(kEdgeTag) || has_capability(member, kIngressCapability)) {
-      nodes.push_back({member, {}});
-    }
+    if (has_capability(member, kIngressCapability)) nodes.push_back({member, {}});
   }
   return nodes;
 }

@@ -20,8 +20,7 @@ class GossipModule;
 /// Lists the cluster's edge nodes with their groups.
 ///
 /// The groups change only with a restart, so each edge node is queried once per epoch. Records
-/// would not do, because an edge node usually has no signing key. Releases before 0.7.0 do not know
-/// the query, and their groups stay unknown.
+/// would not do, because an edge node usually has no signing key.
 class EdgeDirectory {
  public:
   EdgeDirectory(Runtime& runtime, GossipModule& gossip);

@@ -53,10 +53,6 @@ void report_worst_problem(const EdgeHealth& edge, HealthReport& report) {
                 "Cannot write the HAProxy configuration, so HAProxy would restart with stale "
                 "files: " +
                     edge.disk_error);
-  } else if (!edge.outdated_publisher.empty()) {
-    report.warn("edge", "Ingress cannot route to new tasks: publisher " + edge.outdated_publisher +
-                            " runs a muster version that does not publish HAPROXY_ labels; upgrade "
-                            "it, or set marathon.urls");
   } else if (!edge.rejected_apps.empty()) {
     report.warn("edge", "Ingress is down for " + join(edge.rejected_apps) +
                             ": HAProxy cannot apply the labels, or they conflict with edge.d; run "

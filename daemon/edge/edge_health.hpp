@@ -17,7 +17,6 @@ struct EdgeHealth {
   std::vector<Port> unavailable_ports = {};   // HTTP ports that HAProxy cannot open
   std::string unavailable_reason = {};        // for the first of these ports
   std::string health_port_error = {};         // why edge.health_port is not open
-  std::string outdated_publisher = {};        // its address, if it publishes no labels
   std::set<std::string> closed_apps = {};     // their service port cannot be opened
   std::set<std::string> rejected_files = {};  // in edge.d
   std::string emptied_directory = {};         // edge.certificates, if its files were deleted

@@ -13,14 +13,12 @@
 #include "base/policy_labels.hpp"
 #include "base/shown_text.hpp"
 #include "base/task_identity.hpp"
-#include "cluster/core/find_member.hpp"
 #include "daemon/apps/app_health.hpp"
 #include "daemon/config.hpp"
 #include "daemon/dns/dns_module.hpp"
 #include "daemon/edge/edge_api.hpp"
 #include "daemon/edge/edge_certificates.hpp"
 #include "daemon/edge/edge_health.hpp"
-#include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/scheduler.hpp"
 #include "daemon/state/cluster_state.hpp"
@@ -45,9 +43,6 @@ constexpr Duration kConflictSearchTime{30'000};
 constexpr Duration kHealthPortRetry{5'000};
 /// Open to all clients and host names, because external load balancers request it.
 constexpr const char* kHealthCheckPath = "/_haproxy_health_check";
-
-/// The capability of publishing HAPROXY_ labels.
-constexpr std::string_view kLabelCapability = "edge";
 
 /// Returns the name under which clients reach an app: its first host and path, or its port.
 std::string public_name(const edge::PortRules& rules) {
@@ -312,15 +307,6 @@ void EdgeModule::add_status(api::Status& status, TimePoint /*now*/) const {
   status.edge = edge_ != nullptr;
 }
 
-/// Returns the publisher's address if no source of HAPROXY_ labels exists because of its version.
-std::string EdgeModule::outdated_publisher() const {
-  if (scheduler_.connection() == Scheduler::Connection::connected) return {};
-  const gossip::MemberList members = gossip_.advertised_members();
-  const Member* const publisher = cluster::find_member(*members, gossip_.status().publisher.str());
-  if (publisher == nullptr || has_capability(*publisher, kLabelCapability)) return {};
-  return gossip_.status().publisher_address;
-}
-
 std::optional<self_test::IngressPlan> EdgeModule::self_test_plan() const {
   if (edge_ == nullptr) return std::nullopt;
   const edge::Edge::Status& status = edge_->status();
@@ -385,8 +371,7 @@ void EdgeModule::check_health(HealthReport& report) {
                     .error = status.error,
                     .disk_error = status.disk_error,
                     .unavailable_ports = edge_->unavailable_http_ports(),
-                    .health_port_error = health_port_error_,
-                    .outdated_publisher = outdated_publisher()};
+                    .health_port_error = health_port_error_};
   if (!health.unavailable_ports.empty()) {
     health.unavailable_reason = status.unavailable_binds.at({health.unavailable_ports.front(), {}});
   }

@@ -84,7 +84,6 @@ class EdgeModule final : public Module {
   void update_internal_networks();
   void update_knowledge();
   void update_dns_names();
-  std::string outdated_publisher() const;
 
   Runtime& runtime_;
   const ClusterState& state_;

@@ -8,19 +8,14 @@
 // Each node advertises the features of its release, so that clusters can mix releases.
 namespace muster::daemon {
 
+/// Every supported release has these features. Release 0.9.0 ignores a node that omits them.
 inline constexpr std::string_view kCapabilities =
     "marathon questions networks edge exclusions policy direct";
 
-/// The node responds to cluster-wide queries.
-inline constexpr std::string_view kQueriesCapability = "questions";
-/// The node applies drain and instance records.
-inline constexpr std::string_view kExclusionsCapability = "exclusions";
-/// The node supports network policy, and publishes the groups of tasks.
-inline constexpr std::string_view kPolicyCapability = "policy";
 // These two depend on the configuration: policy is on, and the node is an edge node.
 inline constexpr std::string_view kFilteringCapability = "filtering";
 inline constexpr std::string_view kIngressCapability = "ingress";
-// Since 0.4.0, a filtering node adds its mode, and this prefix with a digest of its other settings.
+// A filtering node adds its mode, and this prefix with a digest of its other settings.
 inline constexpr std::string_view kEnforcingCapability = "enforcing";
 inline constexpr std::string_view kAuditingCapability = "auditing";
 inline constexpr std::string_view kPolicySettingsPrefix = "settings-";

@@ -9,7 +9,6 @@
 
 #include "base/io/exceptions.hpp"
 #include "base/io/token.hpp"
-#include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 
 namespace muster::daemon {
@@ -130,8 +129,6 @@ std::shared_ptr<ClusterQueries::Round> ClusterQueries::send(const Query& query,
     node.status = member.status;
     if (member.status != MemberStatus::alive) {
       node.result = QueryResult::down;
-    } else if (!has_capability(member, kQueriesCapability)) {
-      node.result = QueryResult::unsupported;
     } else {
       recipients.push_back(member.id);
     }

@@ -28,8 +28,7 @@ struct SharedFact {
 
 /// Converts app facts to records and back. Deterministic; times are passed in.
 ///
-/// The records are in their writer's shard of the kind `external`. Earlier releases pass them on
-/// without a warning there, and delete their node's records after a rollback.
+/// The records are in their writer's shard of the kind `external`.
 class FactRecords {
  public:
   using WallTime = std::chrono::system_clock::time_point;

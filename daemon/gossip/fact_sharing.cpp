@@ -19,28 +19,13 @@
 namespace muster::daemon {
 namespace {
 
-// The values of kAppFactsTag that are not revisions.
-constexpr std::string_view kFactsNeedPolling = "yes";
-constexpr std::string_view kFactsAreRecords = "records";
-
 constexpr Duration kFactTagCheckInterval{250};  // sends nothing unless a tag has changed
-constexpr Duration kFactPollInterval{5'000};    // for release 0.5.0, and after a failed query
+constexpr Duration kFactRetryInterval{5'000};   // after a failed query
 /// A node's records outlast it by this time, in which a new publisher takes over the relayed ones.
 constexpr Duration kFactWriterGrace{5'000};
 /// After two nodes have been in contact for this long, their old records have been exchanged.
 constexpr Duration kFactSyncTime{10'000};
 constexpr std::size_t kMaxFactResponseBytes = std::size_t{256} * 1024;
-
-bool polls_for_facts(const Member& member) {
-  return member.status == MemberStatus::alive &&
-         member.tag(kVersionTag).value_or("").starts_with("0.5.");
-}
-
-/// Returns true for release 0.6.0 and later.
-bool knows_fact_records(const Member& member) {
-  const std::string_view version = member.tag(kVersionTag).value_or("0.1.0");
-  return version >= "0.6" || version.find('.', 2) != 3;  // "0.10.0" sorts before "0.6"
-}
 
 bool is_live_signer(const Member& member) {
   return member.status == MemberStatus::alive && member.tag(kSignerKey);
@@ -65,10 +50,8 @@ void FactSharing::publish(const Facts& facts) {
 }
 
 void FactSharing::advertise() {
-  std::string tag;
-  if (has_facts_ && has_polling_peer_) tag = kFactsAreRecords;
-  if (has_facts_ && !records_.is_writing()) tag = std::to_string(revision_);
-  gossip_.set_tag(kAppFactsTag, tag);
+  const bool needs_fetch = has_facts_ && !records_.is_writing();
+  gossip_.set_tag(kAppFactsTag, needs_fetch ? std::to_string(revision_) : "");
   gossip_.flush();
 }
 
@@ -126,7 +109,7 @@ void FactSharing::after_election(std::span<const Member> members) {
   const bool needs_signature = std::ranges::any_of(members, is_live_signer);
   const auto writes_records = [&](const NodeId& id) {
     const auto member = std::ranges::find(members, id, &Member::id);
-    return member != members.end() && knows_fact_records(*member) && gossip_.may_write(*member) &&
+    return member != members.end() && gossip_.may_write(*member) &&
            (!needs_signature || is_live_signer(*member));
   };
   records_.set_writing(writes_records(gossip_.self()));
@@ -135,7 +118,6 @@ void FactSharing::after_election(std::span<const Member> members) {
   if (std::exchange(is_relay_, is_relay) != is_relay) update_sources({}, false, now);
   update_sources(members, has_relay && !is_relay, now);
   update_peers(members, now);
-  has_polling_peer_ = std::ranges::any_of(members, polls_for_facts);
 }
 
 void FactSharing::update(std::span<const Member> /*members*/) {
@@ -167,7 +149,7 @@ void FactSharing::update_sources(std::span<const Member> members, bool has_other
   for (const Member& member : members) {
     const auto tag = member.tag(kAppFactsTag);
     if (!tag || member.status != MemberStatus::alive || member.id == gossip_.self()) continue;
-    if (tag == kFactsAreRecords || (tag != kFactsNeedPolling && has_other_relay)) continue;
+    if (has_other_relay) continue;
     sources_.insert(former.extract(member.id));
     sources_[member.id].tag = *tag;
   }
@@ -183,9 +165,8 @@ asio::awaitable<void> FactSharing::fetch() {
   ClusterQueries::Query query{.topic = kFactsTopic, .argument = "shared"};
   std::map<NodeId, std::string> tags;  // a response is at least as new as these
   for (auto& [node, source] : sources_) {
-    const bool is_current = source.tag == source.fetched_tag && source.tag != kFactsNeedPolling;
-    if (is_current || Clock::now() < source.next_query) continue;
-    source.next_query = Clock::now() + kFactPollInterval;
+    if (source.tag == source.fetched_tag || Clock::now() < source.next_query) continue;
+    source.next_query = Clock::now() + kFactRetryInterval;
     query.nodes.insert(node);
     tags.emplace(node, source.tag);
   }
@@ -199,7 +180,6 @@ asio::awaitable<void> FactSharing::fetch() {
     source.fetched_tag = tags.at(node);
     source.facts.clear();
     for (const api::AppFact& fact : facts) source.facts.push_back({node, fact, now});
-    if (source.fetched_tag == kFactsNeedPolling) continue;
     source.next_query = now;
     if (is_relay_) records_.replace(node, facts, now);
   }

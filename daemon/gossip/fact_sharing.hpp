@@ -21,13 +21,9 @@ inline constexpr const char* kFactsTopic = "app_facts";
 
 /// Shares app facts with all nodes, as records that are written when a fact changes.
 ///
-/// Two kinds of node cannot use records. For them, a node that has facts sets kAppFactsTag:
-///
-/// - A node without a required signing key advertises the revision of its facts. The publisher
-///   fetches each revision and writes the records. Without such a publisher, each node fetches it.
-/// - Release 0.5.0 advertises "yes" and must be polled. It polls all nodes that have the tag, so
-/// the
-///   other nodes advertise "records" while it is in the cluster.
+/// A node without a required signing key cannot write records, so it advertises the revision of its
+/// facts in kAppFactsTag. The publisher fetches each revision and writes the records. Without such
+/// a publisher, each node fetches it.
 class FactSharing final : private ShardOwner {
  public:
   using Facts = std::vector<api::AppFact>;
@@ -80,7 +76,6 @@ class FactSharing final : private ShardOwner {
   bool has_facts_ = false;
   bool may_write_ = false;
   bool is_relay_ = false;
-  bool has_polling_peer_ = false;
   LogOnce log_once_;
 };
 

@@ -42,7 +42,6 @@ api::GossipStatus gossip_status(const GossipModule& gossip, const std::string& e
           .publisher = status.publisher.str(),
           .members_alive = status.alive,
           .members_known = status.known,
-          .held_host_deaths = std::uint64_t{0},
           .never_publishes = election_error,
           .last_error = gossip.error()};
 }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/fields.hpp"
+#include "base/gossip_tags.hpp"
 #include "base/text.hpp"
 
 namespace muster::daemon {
@@ -14,6 +16,22 @@ constexpr std::chrono::seconds kMaxStateAge{60};
 constexpr std::chrono::seconds kJoinTime{5};
 /// The gossip thread updates the age of the state less often than it is read.
 constexpr Duration kStateAgeLag{500};
+/// The oldest release whose nodes can share a cluster with this one.
+constexpr std::string_view kOldestSupportedVersion = "0.9.0";
+
+/// Returns the major and minor version. A missing number is 0.
+std::pair<unsigned, unsigned> parse_version(std::string_view version) {
+  const unsigned major = parse_number<unsigned>(take_field(version, '.')).value_or(0);
+  return {major, parse_number<unsigned>(take_field(version, '.')).value_or(0)};
+}
+
+void check_versions(const GossipHealth& gossip, HealthReport& report) {
+  if (gossip.unsupported_nodes.empty()) return;
+  report.warn("old_release", "Tasks, drains and network policy may not apply on " +
+                                 some_of(gossip.unsupported_nodes, kMaxListed) +
+                                 ", because muster is older than " +
+                                 std::string{kOldestSupportedVersion} + " there; upgrade it");
+}
 
 /// A node that has never had peers may be the first of its cluster.
 bool lacks_peers(const GossipHealth& gossip) {
@@ -110,6 +128,18 @@ std::string describe_leader(const MesosLeader& leader) {
   return "the Mesos leader " + leader.address + " (ID " + leader.id + ')';
 }
 
+std::vector<std::string> find_unsupported_nodes(const std::vector<Member>& members) {
+  const auto oldest = parse_version(kOldestSupportedVersion);
+  std::vector<std::string> nodes;
+  for (const Member& member : members) {
+    const std::string_view version = member.tag(kVersionTag).value_or("unknown version");
+    if (member.status == MemberStatus::alive && parse_version(version) < oldest) {
+      nodes.push_back(member.address() + " (" + std::string{version} + ')');
+    }
+  }
+  return nodes;
+}
+
 DownNodes::Addresses DownNodes::update(const std::vector<Member>& members, TimePoint now) {
   Addresses down;
   std::map<NodeId, TimePoint> down_since;
@@ -167,6 +197,7 @@ void check_gossip(const GossipHealth& gossip, HealthReport& report) {
   }
   check_signing(gossip, report);
   check_cluster_conflict(gossip, report);
+  check_versions(gossip, report);
   if (std::string step = pending_join_step(gossip); !step.empty()) {
     report.pending.push_back(std::move(step));
   }

@@ -54,7 +54,12 @@ struct GossipHealth {
   Duration publisher_live_for{0};        // since another node has been publishing with a master
   std::string untrusted_publisher = {};  // the address of one that gossip.publishers excludes
   std::string signing_error = {};        // why this node's signing key is unusable
+  std::vector<std::string> unsupported_nodes = {};  // see find_unsupported_nodes()
 };
+
+/// Returns the address and version of each live member that is too old to share a cluster with this
+/// release: "10.0.0.2 (0.8.0)".
+std::vector<std::string> find_unsupported_nodes(const std::vector<Member>& members);
 
 /// Returns a phrase for messages: "the Mesos leader 10.0.0.1:5050 (ID b60db76d-...)".
 std::string describe_leader(const MesosLeader& leader);

@@ -177,6 +177,7 @@ class GossipModule final : public Module, private cluster::CoordinatorIo {
   MemberCache<gossip::MemberList> vetted_;
   MemberCache<std::vector<Member>> unavailable_;
   MemberCache<std::vector<Member>> working_publishers_;
+  MemberCache<std::vector<std::string>> unsupported_nodes_;
   mutable std::map<std::string, MemberCache<std::vector<Member>>> tagged_;  // by key
   DownNodes down_nodes_;
   GossipHealth health_;

@@ -11,7 +11,7 @@
 namespace muster::daemon {
 
 /// The host on which the saved node ID was last used. It is in the file `host` of the state
-/// directory, because earlier releases must still be able to read `node`.
+/// directory, because the format of `node` is fixed.
 struct SavedHost {
   std::string boot_id;
   std::vector<IpAddress> addresses;

@@ -45,7 +45,7 @@ inline constexpr std::array kKinds{
     Kind{"agent_silent", Duration{30'000}},     // the local Mesos agent does not respond
     Kind{"marathon", Duration{30'000}},         // its health check results are unavailable
     Kind{"tasks_held", Duration{30'000}},       // many tasks disappeared simultaneously
-    Kind{"hosts_held", Duration{0}},            // never reported; keeps its metric series
+    Kind{"old_release", Duration{0}},           // another node runs an unsupported release
     Kind{"nodes_down", Duration{10'000}},       // other hosts or daemons are down
     Kind{"agents_unseen", Duration{30'000}},    // the master cannot reach agents on live hosts
     Kind{"agents_untold", Duration{120'000}},   // the daemon that reports an agent is stopped

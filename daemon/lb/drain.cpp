@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "cluster/core/provenance.hpp"
-#include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/state/cluster_state.hpp"
@@ -32,8 +31,8 @@ std::vector<TaskKey> find_drain_targets(const cluster::Table& view, const TaskId
 api::Drain describe_drain(const std::string& task, bool drained, const GossipModule& gossip) {
   api::Drain result{true, task, drained, gossip.enabled(), {}};
   const gossip::MemberList members = gossip.advertised_members();
-  for (const UndrainedNode& node : undrained_nodes(*members)) {
-    result.ignored_by.push_back({node.address, node.outdated ? "outdated" : "daemon_down"});
+  for (const std::string& address : undrained_nodes(*members)) {
+    result.ignored_by.push_back({address, "daemon_down"});
   }
   for (const std::string& address : nodes_with_other_state(*members, gossip.self())) {
     result.ignored_by.push_back({address, "other_state"});
@@ -75,15 +74,12 @@ json::value set_drained(ClusterState& state, const GossipModule& gossip,
 
 }  // namespace
 
-std::vector<UndrainedNode> undrained_nodes(std::span<const Member> members) {
-  std::vector<UndrainedNode> nodes;
+std::vector<std::string> undrained_nodes(std::span<const Member> members) {
+  std::vector<std::string> addresses;
   for (const Member& member : members) {
-    if (member.status == MemberStatus::left || member.status == MemberStatus::host_down) continue;
-    const bool outdated = !has_capability(member, kExclusionsCapability);
-    if (outdated || member.status != MemberStatus::alive)
-      nodes.push_back({member.address(), outdated});
+    if (member.status == MemberStatus::daemon_down) addresses.push_back(member.address());
   }
-  return nodes;
+  return addresses;
 }
 
 std::vector<std::string> nodes_with_other_state(std::span<const Member> members,
@@ -92,16 +88,11 @@ std::vector<std::string> nodes_with_other_state(std::span<const Member> members,
   const auto own = std::ranges::find(members, self, &Member::id);
   if (own == members.end()) return addresses;
   const std::string_view replica = own->tag(kReplicaKey).value_or("");
-  const bool is_flagged = own->tag(kLegacyProvenanceKey) == cluster::kLegacyProvisional;
   for (const Member& member : members) {
-    if (member.status != MemberStatus::alive || !has_capability(member, kExclusionsCapability)) {
-      continue;
+    if (member.status == MemberStatus::alive &&
+        !cluster::accepts_records(member.tag(kReplicaKey).value_or(""), replica)) {
+      addresses.push_back(member.address());
     }
-    // Release 0.4.0 has no replica tag, and rejects only a sender with the flag.
-    const auto peer = member.tag(kReplicaKey);
-    const bool accepts = peer ? cluster::accepts_records(*peer, replica, "")
-                              : !is_flagged || !member.tag(kLegacyProvenanceKey);
-    if (!accepts) addresses.push_back(member.address());
   }
   return addresses;
 }

@@ -13,14 +13,9 @@ class ClusterState;
 class GossipModule;
 class Router;
 
-/// A node that keeps sending new connections to a drained task.
-struct UndrainedNode {
-  std::string address;
-  bool outdated = false;  // it runs an earlier release; otherwise its daemon is down
-};
-
-/// Omits the nodes that were stopped gracefully or whose host is down, as `muster wait` does.
-std::vector<UndrainedNode> undrained_nodes(std::span<const Member> members);
+/// Returns the addresses of the nodes that keep sending new connections to a drained task, because
+/// their daemon is down. Omits the nodes that were stopped gracefully, as `muster wait` does.
+std::vector<std::string> undrained_nodes(std::span<const Member> members);
 /// Returns the addresses of the live members that reject the records of `self`, because they have
 /// another kind of state or name another Mesos leader.
 std::vector<std::string> nodes_with_other_state(std::span<const Member> members,

@@ -12,7 +12,6 @@
 #include "base/io/task_group.hpp"
 #include "cluster/core/join_deltas.hpp"
 #include "daemon/config.hpp"
-#include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/health/node_rules.hpp"
 #include "daemon/state/cluster_state.hpp"
@@ -275,11 +274,7 @@ void MarathonModule::update_status(std::span<const Member> members) {
   MarathonStatus status{.configured = election_ != nullptr};
   for (const Member& member : members) {
     if (member.id != gossip_.self() && member.tag(kMarathonKey)) status.configured = true;
-    if (member.status == MemberStatus::alive && !member.tag(kCapabilitiesTag)) {
-      status.outdated_nodes.push_back(member.address());
-    }
   }
-  std::ranges::sort(status.outdated_nodes);
   status_ = std::move(status);
 }
 

@@ -36,7 +36,7 @@ std::string watcher_name(const cluster::Checks::Marathon& marathon,
 
 bool is_reachable(const cluster::Checks::Marathon& marathon) {
   if (marathon.gone_since) return false;
-  return !marathon.has_status() || marathon.is_connected();  // older watchers write no status
+  return !marathon.has_status() || marathon.is_connected();  // a new watcher has no status yet
 }
 
 bool is_in_use(const cluster::Checks::Marathon& marathon) {
@@ -71,32 +71,25 @@ api::MarathonStatus marathon_status(const MarathonStatus& status, const cluster:
               status.reachable || std::ranges::any_of(servers, &marathon::Client::Server::answers),
           .asks = !servers.empty() && checks.is_watching(),
           .marathons = std::move(marathons),
-          .servers = describe_servers(servers, now),
-          .nodes_without = status.outdated_nodes};
+          .servers = describe_servers(servers, now)};
 }
 
 void check_marathon(const MarathonStatus& status, HealthReport& report) {
   if (!status.configured) return;
-  std::vector<std::string> parts;
+  std::string text;
   if (!status.access_error.empty()) {
-    parts.push_back("This node cannot access Marathon: " + status.access_error);
+    text = "This node cannot access Marathon: " + status.access_error;
   } else if (!status.reachable) {
-    parts.push_back("Marathon is unreachable, so its health check results are stale" +
-                    reason_suffix(status.error));
+    text = "Marathon is unreachable, so its health check results are stale" +
+           reason_suffix(status.error);
   } else if (!status.unreachable.empty()) {
-    parts.push_back("The Marathon of framework " + some_of(status.unreachable, kMaxListed) +
-                    " is unreachable, so its health check results are stale" +
-                    reason_suffix(status.error));
+    text = "The Marathon of framework " + some_of(status.unreachable, kMaxListed) +
+           " is unreachable, so its health check results are stale" + reason_suffix(status.error);
   }
-  if (!status.outdated_nodes.empty()) {
-    parts.push_back("Marathon health checks are ignored on " +
-                    some_of(status.outdated_nodes, kMaxListed) +
-                    " because muster is too old there; upgrade it");
-  }
-  if (parts.empty()) return;
+  if (text.empty()) return;
   const bool is_rejected = !status.access_error.empty() ||
                            (!status.reachable && status.error.find(": 401: ") != std::string::npos);
-  report.warn("marathon", join(parts, "; "), is_rejected ? Gate::closed : Gate::open);
+  report.warn("marathon", std::move(text), is_rejected ? Gate::closed : Gate::open);
 }
 
 }  // namespace muster::daemon

@@ -13,12 +13,11 @@
 namespace muster::daemon {
 
 struct MarathonStatus {
-  bool configured = false;                       // some node has `marathon.urls`
-  bool reachable = false;                        // such a node can reach a Marathon
-  std::string error = {};                        // of this node's client
-  std::vector<std::string> unreachable = {};     // the framework names of unreachable Marathons
-  std::vector<std::string> outdated_nodes = {};  // too old to use the results
-  std::string access_error = {};                 // see MarathonAccessCheck
+  bool configured = false;                    // some node has `marathon.urls`
+  bool reachable = false;                     // such a node can reach a Marathon
+  std::string error = {};                     // of this node's client
+  std::vector<std::string> unreachable = {};  // the framework names of unreachable Marathons
+  std::string access_error = {};              // see MarathonAccessCheck
 };
 
 /// Returns true if a live watcher has not reported an outage of this Marathon.

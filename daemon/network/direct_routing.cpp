@@ -3,13 +3,10 @@
 #include <algorithm>
 
 #include "cluster/core/network_part.hpp"
-#include "daemon/gossip/capabilities.hpp"
 #include "network/core/previous_ranges.hpp"
 
 namespace muster::daemon {
 namespace {
-
-constexpr std::string_view kDirectCapability = "direct";
 
 /// A node keeps its subnet for a while after it leaves a network, but no longer responds there.
 bool is_in_announced_network(const Prefix& subnet, const network::NodeFile& node,
@@ -43,9 +40,7 @@ DirectRouting::Peers DirectRouting::read_offers(const std::vector<Member>& membe
     const auto offer = network::decode_direct_offer(part->direct);
     if (offer) senders.macs.insert(offer->mac);
     if (member.status != MemberStatus::alive) continue;
-    default_reasons_[part->address] = has_capability(member, kDirectCapability)
-                                          ? network::PathReason::not_offered
-                                          : network::PathReason::unsupported;
+    live_nodes_.insert(part->address);
     if (!offer) continue;
     std::vector<network::TunnelRoute>& routes = tunnel_routes[part->address];
     std::erase_if(routes, [&](const network::TunnelRoute& route) {
@@ -53,14 +48,14 @@ DirectRouting::Peers DirectRouting::read_offers(const std::vector<Member>& membe
     });
     peers[part->address] = {*offer, routes};
   }
-  senders.is_complete = default_reasons_.size() == spec.plan.members.size();
+  senders.is_complete = live_nodes_.size() == spec.plan.members.size();
   return peers;
 }
 
 void DirectRouting::add_to(network::OverlaySpec& spec, const std::vector<Member>& members,
                            const network::Overlay::Status* kernel) {
   offer_.reset();
-  default_reasons_.clear();
+  live_nodes_.clear();
   if (!uplink_) return router_.set_peers({}, {});
   spec.node.direct_interface = uplink_->name;
   spec.uplink = uplink_->index;
@@ -78,8 +73,8 @@ void DirectRouting::add_to(network::OverlaySpec& spec, const std::vector<Member>
 network::PathReason DirectRouting::reason(const IpAddress& node) const {
   if (!offer_) return network::PathReason::blocked_locally;
   if (const auto probed = router_.reason(node)) return *probed;
-  const auto found = default_reasons_.find(node);
-  return found == default_reasons_.end() ? network::PathReason::daemon_down : found->second;
+  return live_nodes_.contains(node) ? network::PathReason::not_offered
+                                    : network::PathReason::daemon_down;
 }
 
 std::string DirectRouting::describe_path(const IpAddress& node) const {

@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -47,8 +48,7 @@ class DirectRouting {
   network::DirectMode mode_ = network::DirectMode::off;
   std::optional<network::Uplink> uplink_;  // empty while the mode is off
   std::optional<network::DirectOffer> offer_;
-  /// Why each live node would use the tunnel if the router did not know it.
-  std::map<IpAddress, network::PathReason> default_reasons_;
+  std::set<IpAddress> live_nodes_;
 };
 
 }  // namespace muster::daemon

@@ -51,7 +51,6 @@ api::Networks describe_networks(const NetworkStatus& status,
           .mended = status.overlay.repairs,
           .problems = problems,
           .without = status.unconfigured,
-          .too_old = status.unsupported,
           .restart = convert_all(status.stale, describe_container),
           .networks = convert_all(status.networks, describe_network)};
 }

@@ -15,7 +15,6 @@ NetworkStatus network_status(const OverlayState& state) {
   out.port = state.config.networks.port;
   if (state.overlay != nullptr) out.overlay = state.overlay->status();
   out.unconfigured = state.unconfigured;
-  out.unsupported = state.unsupported;
   const std::uint32_t overhead =
       state.config.node.own() ? network::tunnel_overhead(state.config.node.own()->family()) : 0;
   out.mtu = state.tunnel_mtu();

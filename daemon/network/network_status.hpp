@@ -32,11 +32,8 @@ struct NetworkStatus {
   std::vector<Network> networks;  // empty if no network is configured
   std::string address;            // of this node
   std::uint16_t port = 0;
-  std::uint32_t mtu = 0;  // of containers' interfaces
-  // Addresses of live nodes that do not participate, because they configure no network or because
-  // their release has no overlay support.
-  std::vector<std::string> unconfigured;
-  std::vector<std::string> unsupported;
+  std::uint32_t mtu = 0;                  // of containers' interfaces
+  std::vector<std::string> unconfigured;  // the addresses of live nodes that configure no network
   network::Overlay::Status overlay;
   std::vector<StaleContainer> stale;
 };

@@ -4,7 +4,6 @@
 #include <optional>
 #include <utility>
 
-#include "daemon/gossip/capabilities.hpp"
 #include "network/core/addresses.hpp"
 #include "network/core/previous_ranges.hpp"
 #include "network/io/overlay/tunnel.hpp"
@@ -12,7 +11,6 @@
 namespace muster::daemon {
 namespace {
 
-constexpr std::string_view kOverlayCapability = "networks";
 constexpr unsigned kAnnounceStep = 16;  // the smallest change in used addresses to announce
 
 /// Returns true if the node should request another subnet.
@@ -47,18 +45,15 @@ void OverlayState::find_own_allocations() {
 void OverlayState::read_announcements(const std::vector<Member>& members) {
   announcements.clear();
   unconfigured.clear();
-  unsupported.clear();
   for (const Member& member : members) {
     if (member.status != MemberStatus::alive) continue;
     if (const auto part = cluster::network_part(member)) {
       announcements.insert_or_assign(part->address, *part);
     } else if (!member.endpoints.empty()) {
-      (has_capability(member, kOverlayCapability) ? unconfigured : unsupported)
-          .push_back(member.address());
+      unconfigured.push_back(member.address());
     }
   }
   std::ranges::sort(unconfigured);
-  std::ranges::sort(unsupported);
   std::map<IpAddress, TimePoint> down;
   for (const Member& member : members) {
     if (member.status != MemberStatus::host_down) continue;

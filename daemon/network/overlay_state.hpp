@@ -45,7 +45,6 @@ struct OverlayState {
 
   std::map<IpAddress, cluster::NetworkPart> announcements = {};  // of live members
   std::vector<std::string> unconfigured = {};      // live members that configure no network
-  std::vector<std::string> unsupported = {};       // live members whose release has no overlay
   std::map<IpAddress, TimePoint> down_since = {};  // participants whose host is down
 
   std::vector<network::PathProblem> agent_problems = {};

@@ -56,11 +56,10 @@ Document decode_policy_response(const NodeResponse& response) {
   return api::from_json<Document>(json::parse(response.text, ignored));
 }
 
-/// Nodes of older releases are not listed, because they certainly have no policy.
 std::vector<api::UnreachableNode> silent_policy_nodes(const NodeResponses& responses) {
   std::vector<api::UnreachableNode> nodes;
   for (const NodeResponse& response : responses) {
-    if (response.result == QueryResult::ok || response.result == QueryResult::unsupported) continue;
+    if (response.result == QueryResult::ok) continue;
     nodes.push_back({response.address, failure_reason(response)});
   }
   return nodes;
@@ -72,8 +71,6 @@ HttpResponse policy_response(const NodeResponses& responses, const std::string& 
     if (response.result == QueryResult::ok) {
       parts.push_back(decode_policy_response<api::Policy>(response));
       for (api::PolicyNode& node : parts.back().nodes) node.node = response.address;
-    } else if (response.result == QueryResult::unsupported) {
-      parts.emplace_back().nodes.push_back({response.address, "unsupported", 0});
     }
   }
   api::Policy policy = merge_policy_parts(parts);
@@ -142,7 +139,7 @@ std::string encode_verdict_request(const VerdictRequest& request) {
   return text;
 }
 
-/// Returns ` c=AGENT,ADDRESS,…` for a further instance of the caller. Older releases ignore it.
+/// Returns ` c=AGENT,ADDRESS,…` for a further instance of the caller.
 std::string encode_further_caller(const Task& task) {
   if (task.agent_addresses.empty()) return {};
   std::string text = " c=" + task.agent_addresses.front().to_string();

@@ -8,7 +8,6 @@
 #include "base/policy_labels.hpp"
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
-#include "cluster/core/find_member.hpp"
 #include "cluster/core/participant.hpp"
 #include "daemon/edge/edge_module.hpp"
 #include "daemon/gossip/capabilities.hpp"
@@ -78,24 +77,16 @@ std::vector<host::DockerPort> exposed_docker_ports(host::DockerPortsCell& cell) 
 }
 
 std::vector<std::string> describe_open_nodes(const std::vector<Member>& members) {
-  std::vector<std::string> outdated;
-  std::vector<std::string> disabled;
-  std::vector<std::string> found;
+  std::vector<std::string> nodes;
   for (const Member& member : members) {
-    if (member.status != MemberStatus::alive) continue;
-    const bool supports_policy = has_capability(member, kPolicyCapability);
-    if (!member.tag(kNetworkKey) || has_capability(member, kFilteringCapability)) continue;
-    (supports_policy ? disabled : outdated).push_back(member.address());
+    if (member.status == MemberStatus::alive && member.tag(kNetworkKey) &&
+        !has_capability(member, kFilteringCapability)) {
+      nodes.push_back(member.address());
+    }
   }
-  if (!outdated.empty()) {
-    found.push_back("containers on " + some_of(outdated, kMaxListed) +
-                    " are open because of an older release; upgrade muster there");
-  }
-  if (!disabled.empty()) {
-    found.push_back("containers on " + some_of(disabled, kMaxListed) +
-                    " are open because policy is off there; set policy.mode as on this node");
-  }
-  return found;
+  if (nodes.empty()) return {};
+  return {"containers on " + some_of(nodes, kMaxListed) +
+          " are open because policy is off there; set policy.mode as on this node"};
 }
 
 }  // namespace
@@ -139,7 +130,7 @@ void PolicyModule::advertise() {
   gossip_.set_tag(kCapabilitiesTag, words);
 }
 
-/// Before release 0.4.0, a new publisher without a master appears healthy at first, so an early
+/// A follower waits for a new publisher to report whether it has a master, because an early
 /// confirmation does not show that the state comes from Mesos.
 void PolicyModule::track_confirmation() {
   if (confirmed_by_mesos_) return;
@@ -209,8 +200,7 @@ void PolicyModule::add_node_addresses(network::PolicyEnforcer::Settings& setting
       not_enforcing.insert(addresses.begin(), addresses.end());
     }
     if (member.id == gossip_.self()) settings.own.insert(addresses.begin(), addresses.end());
-    // Older releases have only the tag, which is absent while the edge starts or drains.
-    if (has_capability(member, kIngressCapability) || member.tag(kEdgeTag)) {
+    if (has_capability(member, kIngressCapability)) {
       settings.edges.insert(addresses.begin(), addresses.end());
     }
   }
@@ -427,18 +417,8 @@ void PolicyModule::on_report(const network::PolicyEnforcer::Report& report) {
 }
 
 std::vector<std::string> PolicyModule::cluster_problems() const {
-  const gossip::MemberList members = gossip_.advertised_members();
-  std::vector<std::string> found;
-  if (is_needed()) found = open_node_problems_.get(members, describe_open_nodes);
-  const Member* const publisher = cluster::find_member(*members, gossip_.status().publisher.str());
-  if (publisher != nullptr && publisher->status == MemberStatus::alive &&
-      !has_capability(*publisher, kPolicyCapability)) {
-    found.insert(found.begin(),
-                 "the publisher " + publisher->address() +
-                     " runs an older release that omits groups, so containers on other nodes are "
-                     "denied; upgrade it");
-  }
-  return found;
+  if (!is_needed()) return {};
+  return open_node_problems_.get(gossip_.advertised_members(), describe_open_nodes);
 }
 
 /// This node advertises its own settings, so a reload also changes the members.
@@ -462,10 +442,6 @@ std::vector<std::string> PolicyModule::compare_settings(const std::vector<Member
     std::string problem;
     if (mode == network::PolicyMode::off) {
       problem = "this node's containers are open because policy.mode is off; set it as on ";
-    } else if (!enforces && !has_capability(member, kAuditingCapability)) {
-      problem =
-          "older releases let their containers pass as their node, and ignore task labels, "
-          "policy.default_deny and policy.egress_deny; upgrade muster on ";
     } else if (!has_capability(member, mode_capability(mode))) {
       problem = "containers are open where policy.mode is audit; it is " +
                 std::string{to_string(mode)} + " here, but " + (enforces ? "enforce" : "audit") +

@@ -35,7 +35,7 @@ bool combine_tasks(Task& task, const Task& other, const network::NodeNetwork& ne
 std::vector<network::RemoteHostPort> host_ports_of(const Task& task);
 
 /// Returns the policy of the task's container at an address. Returns nothing if the container is
-/// unprotected, or an older publisher's record lacks MUSTER_ALLOW.
+/// unprotected, or a saved record lacks MUSTER_ALLOW.
 std::optional<network::Policy> policy_at(const network::NodeFile& node, const Task& task,
                                          const IpAddress& address);
 

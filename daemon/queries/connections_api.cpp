@@ -159,12 +159,10 @@ std::vector<api::ReceivingTask> receiving_tasks(const SelectedBackends& backends
   for (const std::string& id : backends.in_service) {
     tasks.push_back({.task = id, .why = "it is not drained; run `muster drain`"});
   }
-  const std::string addresses =
-      join(undrained_nodes(members), ", ", [](const UndrainedNode& node) { return node.address; });
+  const std::string addresses = join(undrained_nodes(members));
   if (addresses.empty()) return tasks;
   for (const std::string& id : backends.drained) {
-    tasks.push_back(
-        {.task = id, .why = "the daemon is down or too old to drain it on " + addresses});
+    tasks.push_back({.task = id, .why = "the daemon is down on " + addresses});
   }
   return tasks;
 }

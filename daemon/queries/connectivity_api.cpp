@@ -13,7 +13,6 @@
 #include "base/io/worker.hpp"
 #include "base/policy_labels.hpp"
 #include "base/text.hpp"
-#include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/queries/connectivity_probe.hpp"
@@ -136,7 +135,7 @@ void ping_nodes(GossipModule& gossip, std::string failures, const ProbeDone& don
   for (const Member& member : nodes_to_probe(gossip)) {
     if (member.status != MemberStatus::alive) {
       failures += "udp " + member.address() + " is marked down by gossip\n";
-    } else if (has_capability(member, kQueriesCapability)) {
+    } else {
       addresses.emplace(member.id, member.address());
       recipients.push_back(member.id);
     }
@@ -258,7 +257,7 @@ asio::awaitable<void> test_ports(GossipModule* gossip, std::set<NodeId> nodes, b
       test->failed.push_back({check.from, check.to, check.what, check.why, check.remedy});
     }
     for (const NodeResponse& node : *second) {
-      if (node.result == QueryResult::ok || node.result == QueryResult::unsupported) continue;
+      if (node.result == QueryResult::ok) continue;
       test->failed.push_back({node.address, "other nodes", "answer", failure_reason(node),
                               "run `muster connectivity` again"});
     }

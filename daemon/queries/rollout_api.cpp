@@ -133,7 +133,7 @@ api::Rollout describe_rollout(const Rollout& rollout, const std::vector<NodeResp
           .nodes = std::move(nodes)};
 }
 
-/// Returns why the tasks are too old. A publisher of an earlier release does not respond.
+/// Returns why the tasks are too old.
 std::string start_reason(const Rollout& rollout, const std::vector<NodeResponse>& responses) {
   for (const NodeResponse& node : responses) {
     if (node.result != QueryResult::ok || node.text.empty()) continue;
@@ -183,8 +183,7 @@ Reply rollout_reply(const QueryModule::Dependencies& modules, const Request& req
   if ((request.has("instances") && !instances) || (request.has("since") && since < 0)) {
     return text_reply(400, "instances, since: expected numbers");
   }
-  const AppTasks matches = tasks_named(modules, app);
-  const AppTasks selected = of_framework(matches, framework);
+  const AppTasks selected = of_framework(tasks_named(modules, app), framework);
   const AppTasks tasks = counted_tasks(selected, instances);
   RolloutGoal goal{.instances = instances,
                    .since = since,
@@ -208,8 +207,7 @@ Reply rollout_reply(const QueryModule::Dependencies& modules, const Request& req
     return {[rollout] { return json_response(describe_rollout(rollout, {})); }, Cost::none};
   }
   rollout.digest = digest_of(selected);
-  // Older releases do not understand a framework, so it is sent only if it makes a difference.
-  const std::string argument = app + (selected.size() == matches.size() ? "" : '\n' + framework);
+  const std::string argument = app + (framework.empty() ? "" : '\n' + framework);
   return metrics::work_after([&modules, argument, tasks, rollout] {
     return query_rollout(&modules, argument, tasks, rollout);
   });

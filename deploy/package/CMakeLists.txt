@@ -92,8 +92,6 @@ install(FILES completion.fish DESTINATION share/fish/vendor_completions.d RENAME
 # The manual is installed as text, so that on-call operators can read it on the affected node.
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs/ DESTINATION share/doc/muster COMPONENT server
   PATTERN adr EXCLUDE PATTERN *.png EXCLUDE)
-# Earlier releases installed the chart at this path.
-install(FILES ${PROJECT_SOURCE_DIR}/docs/reference/performance.svg DESTINATION share/doc/muster COMPONENT server)
 install(FILES example.toml DESTINATION share/doc/muster/examples RENAME muster.toml COMPONENT server)
 install(FILES bpf.conf ../grafana-dashboard.json ../alerts.yml DESTINATION share/doc/muster/examples COMPONENT server)
 # The subdirectories of examples/ configure other products. The files at its top level are for muster-dev and the repository.

@@ -56,5 +56,4 @@ fi
 %postun
 #include services.sh
 #include host.sh
-[ "$1" = 0 ] || downgrade_resolver_files /usr/bin/muster
 [ "$1" != 0 ] || remove_systemd_overrides

@@ -75,29 +75,6 @@ upgrade_resolver_files() {
   "$1" resolv install --upgrade | grep -v '^wrote ' >&2 || true
 }
 
-# Releases before 0.7.0 would never delete the route that muster-resolved.service adds. After a rollback, the interface
-# therefore gets the address of that release instead. Usage: downgrade_resolver_files INSTALLED-PROGRAM
-downgrade_resolver_files() {
-  resolved_unit=/etc/systemd/system/muster-resolved.service link_local=169.254.61.42
-  grep -qs 'ip route replace unreachable' $resolved_unit || return 0
-  case $("$1" --version) in
-    'muster 0.5.'*) address=$link_local ;;
-    'muster 0.'[1-6].*) address=192.0.0.8 ;;
-    *) return 0 ;;
-  esac
-  sed -i "/^# Interface scans/,/'\$/c ExecStart=ip address replace $address/32 dev muster-dns scope site" $resolved_unit
-  has_systemd || return 0
-  systemctl daemon-reload || true
-  # Without the route, the interface still has an earlier address, which connections may use.
-  ip route show table local type unreachable | grep -qwF $link_local || return 0
-  if [ $address = $link_local ]; then
-    ip route append local $address dev muster-dns proto kernel src $address 2>/dev/null || true
-  elif ip address replace $address/32 dev muster-dns scope site; then
-    ip address delete $link_local/32 dev muster-dns || true
-  fi
-  ip route delete unreachable $link_local table local || true
-}
-
 # 0-muster.network was 05-muster.network up to 0.5.0. It now sorts first, so it would hide an override of the old name.
 copy_network_overrides() {
   for suffix in network network.d; do
@@ -108,7 +85,7 @@ copy_network_overrides() {
   done
 }
 
-# An upgrade stops the watcher of the ingress certificates, which must return even if the upgrade then fails.
+# Restarts the watcher of the ingress certificates. The .deb of 0.9.0 stops it, so it must return even if the upgrade fails.
 restart_certificate_watcher() {
   has_systemd && systemctl is-active --quiet muster-edge.service || return 0
   systemctl daemon-reload || true

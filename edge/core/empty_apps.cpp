@@ -20,8 +20,6 @@ std::string line_of(const EmptyApp& app) {
   add("id", app.id);
   add("name", app.name);
   if (task.app) add("marathon", app.suspended ? "suspended" : "active");
-  // Without this word, release 0.4.0 would give the route to an app with weaker access rules.
-  add("served", "yes");
   if (app.empty_since) add("since", std::to_string(app.empty_since->time_since_epoch().count()));
   for (const Port port : task.app->service_ports) add("service", std::to_string(port.number()));
   for (const TaskPort* port : indexed_ports(task.ports, task.app->service_ports.size())) {

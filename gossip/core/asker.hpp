@@ -10,7 +10,6 @@
 //   each. It requests each part separately and limits the requests in flight, so that a large
 //   cluster cannot flood it. It requests lost parts again.
 // - `Answerer` has each answer computed once, and caches it while its parts are requested.
-// - Earlier releases ignore both messages, so the caller does not query those nodes.
 //
 // Both treat queries and answers as opaque text. Link admits only nodes that have the cluster key.
 

@@ -13,20 +13,17 @@ namespace muster::gossip {
 
 static_assert(kRegularTags.size() <= kMaxMetadata, "other nodes reject a profile with more tags");
 
-/// Sets the profile's metadata, and moves kExtraTags to `extra`. Omits kAppFactsTag if there is no
+/// Sets the profile's metadata, and moves kReplicaKey to `extra`. Omits kAppFactsTag if there is no
 /// room for it.
 void set_tags(Profile& profile, const std::map<std::string, std::string>& tags);
-/// The inverse of set_tags(). It omits empty kExtraTags.
+/// The inverse of set_tags().
 std::map<std::string, std::string> tags_of(const Profile& profile);
 /// Converts a record to the type that the other features use.
 Member to_member(const MemberRecord& record);
 
-/// Decides whether a node accepts a peer's records, given the tag "replica" of both and the peer's
-/// tag "provenance". A missing tag is empty. It runs on the gossip thread.
-using AccessRule = std::function<bool(std::string_view own, std::string_view peer,
-                                      std::string_view peer_provenance)>;
-
-bool apply_rule(const AccessRule& rule, const Profile& own, const Profile& peer);
+/// Decides whether a node accepts a peer's records, given the tag "replica" of both. A missing tag
+/// is empty. It runs on the gossip thread.
+using AccessRule = std::function<bool(std::string_view own, std::string_view peer)>;
 
 /// These two return the tag "replica", and its hash. The hash is part of the protocol.
 std::string_view replica_tag(const Profile& profile);

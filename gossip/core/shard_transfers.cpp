@@ -121,7 +121,7 @@ void ShardTransfers::send_chunk(StreamId stream, Server& server, TimePoint now, 
   if (server.session.done()) return;  // the client closes the stream
   // This node's replica can change between the client's request and any chunk.
   const std::string_view client_replica = server.session.client_replica();
-  if (access_ && !client_replica.empty() && !access_(client_replica, replica_tag(own_), {})) {
+  if (access_ && !client_replica.empty() && !access_(client_replica, replica_tag(own_))) {
     servers_.erase(stream);
     fx.streams.emplace_back(StreamClose{stream});
     return;

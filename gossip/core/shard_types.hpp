@@ -100,7 +100,7 @@ struct ShardDelta {
 std::uint64_t record_hash(const std::string& key, const std::vector<std::byte>& value) noexcept;
 
 std::string read_shard_id(ByteReader&);
-/// Without its proof, which stands where an earlier release reads no more.
+/// Without its proof, which follows the other fields of the message.
 void write_head(ByteWriter&, const ShardHead&);
 ShardHead read_head(ByteReader&);
 void write_proof(ByteWriter&, const HeadProofPtr&);

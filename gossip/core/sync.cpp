@@ -8,7 +8,7 @@ namespace {
 
 enum class SyncKind : std::uint8_t { request = 1, deltas, snapshots, end };
 constexpr std::size_t kOverhead = 64;  // of a shard's or record's framing, generously
-/// Earlier releases reject trailing fields in a request, but ignore unknown shards. A request
+/// A server rejects trailing fields in a request, but ignores unknown shards. A request
 /// therefore names the client's replica as a shard with this prefix, which no real shard has.
 constexpr std::string_view kReplicaPrefix = "\xFF replica ";
 

@@ -28,7 +28,7 @@ inline constexpr std::size_t kMaxUnproven = 16;  // shards in one transfer: othe
 struct SyncRequest {
   bool all = false;   // also shards that are not in `have`
   bool last = false;  // of the requests of this stream
-  /// The heads' proofs are wanted too: an earlier release would not read past them.
+  /// The heads' proofs are wanted too.
   bool proofs = false;
   std::vector<ShardAnnounce> have;
 };
@@ -63,7 +63,7 @@ class SyncServer {
   /// The next chunk; the one with SyncEnd is the last. Only when ready().
   std::vector<std::byte> next_chunk(const ShardStore&);
   bool done() const noexcept { return done_; }
-  /// Returns the client's tag "replica". It is empty for a release before 0.8.0.
+  /// Returns the client's tag "replica". It is empty if the client has none.
   std::string_view client_replica() const;
 
  private:

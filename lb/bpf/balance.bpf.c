@@ -161,7 +161,6 @@ static __always_inline int translate_connect(struct bpf_sock_addr *ctx, const en
   const __u64 socket = bpf_get_socket_cookie(ctx);
   /* nftables balances connected UDP sockets, because only it can move them to another backend. */
   if (ctx->protocol == PROTOCOL_UDP) {
-    bpf_map_delete_elem(&dialled, &socket);  /* releases up to 0.4.0 translated them */
     forget_flow(ctx, vip);
     return 0;
   }

@@ -122,10 +122,7 @@ std::vector<BackendIndex::LabeledOffer> BackendIndex::offers_of(const Task& task
   const TaskPreference preference = preference_of(task);
   for (const TaskPort& port : task.ports) {
     for (VipLabel label : port.vips) {
-      VipPolicy policy = std::exchange(label.policy, {});
-      if (has_seen_direct_return_ && has_had_direct_return(label, task)) {
-        policy.locality = VipPolicy::Locality::direct_return;
-      }
+      const VipPolicy policy = std::exchange(label.policy, {});
       const auto percent = canary_percent_of(task, label);
       if (entry == nullptr || entry->first.policy != policy ||
           entry->first.canary_percent != percent) {
@@ -152,15 +149,6 @@ std::vector<BackendIndex::LabeledOffer> BackendIndex::offers_of(const Task& task
   }
   if (found.size() > 1) std::ranges::stable_sort(found, {}, &LabeledOffer::first);
   return found;
-}
-
-/// The labels of a Mesos task never change, so a task loses the option only because a publisher of
-/// an earlier release does not know it. The policy of a static VIP can change.
-bool BackendIndex::has_had_direct_return(const VipLabel& label, const Task& task) {
-  const auto found = offers_.find(label);
-  if (found == offers_.end() || task.framework_id.str() == kExternalFramework) return false;
-  const auto [first, last] = find_task(found->second, key_of(task));
-  return first != last && first->placement().policy.locality == VipPolicy::Locality::direct_return;
 }
 
 BackendIndex::PlacementEntry* BackendIndex::find_or_add(const PlacementQuery& query) {

@@ -101,7 +101,6 @@ class BackendIndex {
 
   bool is_local(const Placement& placement) const;
   /// `label` has no policy.
-  bool has_had_direct_return(const VipLabel& label, const Task& task);
   PlacementEntry* find_or_add(const PlacementQuery& query);
   void release(PlacementEntry* entry);
   /// Sorted by label. The offers hold no references to their placements yet.

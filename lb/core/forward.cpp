@@ -51,8 +51,8 @@ std::optional<Edit> edit(const Chain& chain, const std::vector<Accepted>& wanted
   return edit;
 }
 
-/// Every note starts with one of the two prefixes that earlier releases recognize, so that they
-/// remove the rule after a rollback.
+/// Every note starts with one of the two prefixes that 0.9.0 recognizes, so that it
+/// removes the rule after a rollback.
 std::string container_note(const Accepted& accepted) {
   const std::string range = accepted.to.to_string();
   switch (accepted.way) {

@@ -110,8 +110,7 @@ struct Chain {
   std::multimap<std::string, std::uint64_t> ours;
   /// The handle of the last rule that jumps to one of Docker's chains.
   std::optional<std::uint64_t> last_docker_jump;
-  /// muster's rules that precede such a jump, that follow a drop in one of Docker's chains, or
-  /// that have the verdict of an earlier release.
+  /// muster's rules that precede such a jump, or that follow a drop in one of Docker's chains.
   std::set<std::uint64_t> misplaced;
 };
 

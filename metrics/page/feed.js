@@ -19,7 +19,6 @@ export class VipFeed {
 
   /** Applies a response and returns all VIPs. A changed VIP is a new object. */
   take(answer) {
-    if (Array.isArray(answer)) return answer;  // an older daemon sends the full list every time
     if (answer.all) this.#vips.clear();
     for (const id of answer.gone) this.#vips.delete(id);
     for (const vip of answer.vips)

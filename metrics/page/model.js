@@ -169,7 +169,7 @@ export function health({status, nodes = null, answering, seen}) {
           seen === null ? 'No response yet' : `Last response ${duration(seen)} ago`)]
     };
   }
-  // The daemon determines the problems. An older daemon reports only readiness.
+  // The daemon determines the problems.
   const problems = Array.isArray(status.problems) ? status.problems : [];
   const found = problems.map(({kind, text, since_seconds: seconds}) => {
     const since = Number.isFinite(seconds) ? `for ${duration(seconds)}` : '';

@@ -41,12 +41,8 @@ function rowsOf(answer, members) {
 }
 
 /** Describes the live nodes that do not participate. */
-function absentOf({too_old: old = [], without = []}) {
-  const some = (nodes, why) => (nodes.length > 0 ? [`${why}: ${nodes.join(', ')}`] : []);
-  return [
-    ...some(old, 'Nodes whose muster version does not support overlay networks'),
-    ...some(without, 'Nodes without an overlay network')
-  ].join('. ');
+function absentOf({without = []}) {
+  return without.length > 0 ? `Nodes without an overlay network: ${without.join(', ')}` : '';
 }
 
 function nodeRow() {

@@ -18,7 +18,7 @@ json::object encode_port(const HostPort& port) {
                    {"port", port.port.number()},
                    {"container_port", port.container_port.number()}};
   if (port.address) out["address"] = port.address->to_string();
-  // A separate key, because earlier versions would take `0.0.0.0` for a literal address.
+  // A separate key, because `address` always holds a literal address.
   if (port.family) out["family"] = *port.family == Family::v4 ? "ipv4" : "ipv6";
   return out;
 }

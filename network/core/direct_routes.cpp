@@ -24,7 +24,6 @@ constexpr std::array<ReasonText, kPathReasonCount> kReasonTexts{{
     {"no_route", "not reached through the interface that has this node's address"},
     {"blocked_locally", "this node cannot accept direct traffic"},
     {"not_offered", "the node does not accept direct traffic; run `muster check` there"},
-    {"unsupported", "the node's muster version has no direct routing"},
     {"daemon_down", "the node's daemon is unreachable"},
 }};
 

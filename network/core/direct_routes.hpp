@@ -40,10 +40,9 @@ enum class PathReason : std::uint8_t {
   no_route,
   blocked_locally,
   not_offered,
-  unsupported,
   daemon_down,
 };
-inline constexpr std::size_t kPathReasonCount = 9;
+inline constexpr std::size_t kPathReasonCount = 8;
 /// Returns `direct` or `tunnel`.
 constexpr std::string_view path_name(PathReason reason) {
   return reason == PathReason::verified ? "direct" : "tunnel";

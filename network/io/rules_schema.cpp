@@ -151,7 +151,7 @@ class NetworkTable : private nft::MatchWriter {
     });
     hook("sources", NF_INET_PRE_ROUTING, "filter", kSpoofPriority);
     if (v4_) accept_common_sources();
-    // Nodes of earlier versions still send their marks.
+    // The sender controls the mark of a tunneled packet, so no rule may trust it.
     rule("sources", [this] {
       match_name(NFT_META_IIFNAME, kTunnelName);
       clear_mark();

@@ -3,7 +3,6 @@ import contextlib
 import errno
 import os
 import pathlib
-import re
 import shutil
 import subprocess
 import time
@@ -312,32 +311,21 @@ def two_daemons(r):
     r.hold("the first daemon's rules are unchanged", repairs is not None and r.room.metric(1, "muster_lb_foreign_changes_total") == repairs)
 
 
-def version(binary):
-    text = subprocess.run([binary, "--version"], capture_output=True, text=True, check=True).stdout
-    return tuple(map(int, re.search(r"(\d+)\.(\d+)\.(\d+)", text).groups()))
+def previous_release(r):
+    if not r.options.previous:
+        raise Skipped("no --previous binary was given")
+    return r.options.previous
 
 
-def earlier_releases(r, before=None):
-    """Returns the binaries given with --previous, oldest first. With `before`, a version tuple, returns only older ones."""
-    found = sorted((binary.resolve() for binary in r.options.previous if before is None or version(binary) < before), key=version)
-    if not found:
-        raise Skipped("no --previous binary was given" + (f" that is older than {'.'.join(map(str, before))}" if before else ""))
-    return found
-
-
-@row("upgrade", "Roll two of four nodes back to an earlier release, then upgrade them, under load",
+@row("upgrade", "Roll two of four nodes back to the last release, then upgrade them, under load",
      holds="updates reach both versions; no connection fails; lookups pause at each restart")
 def upgrade(r):
-    for old in earlier_releases(r):
-        upgrade_from(r, old)
-
-
-def upgrade_from(r, old):
+    old = previous_release(r)
     with r.traffic() as seen:
         for node in (1, 3):
             r.room.before(node, f"muster='{old.resolve()}'\n")
             r.room.restart(node)
-            r.until(f"the earlier release is ready on node {node}", lambda: not r.room.wrong())
+            r.until(f"the last release is ready on node {node}", lambda: not r.room.wrong())
         changes(r, seen, 2)
         first, restart = r.room.publisher(), Outages()
         with restart.record():  # the publisher can be node 2, which also has clients
@@ -353,61 +341,13 @@ def upgrade_from(r, old):
     nothing_failed_but(r, seen, 1, {first: restart})
 
 
-# A release that does not know a section does not start with it.
-WITHOUT_MARATHON = r"""
-for word do
-  shift
-  case $word in *.toml) sed '/^\[marathon\]/,/^urls/d' "$word" >/run/muster-dev/before.toml; word=/run/muster-dev/before.toml ;; esac
-  set -- "$@" "$word"
-done
-"""
-
-
-@row("upgrade-marathon", "Run two of four nodes, including the publisher, on a release without Marathon health checks",
-     holds="upgraded nodes list the older nodes; updates reach all nodes; no connection fails",
-     config='[marathon]\nurls = ["http://10.66.0.250:8080"]\n', checks="HTTP")
-def upgrade_marathon(r):
-    old = earlier_releases(r, before=(0, 2, 0))[-1]  # 0.2.0 added Marathon's health checks
-
-    def part(node):
-        return (r.room.get(node, "/v1/status") or {}).get("marathon", {})
-
-    # An old node lets an instance in before Marathon has found it well: it is the new ones that are watched.
-    with r.traffic(2, 4) as seen:
-        for node in (1, 3):
-            r.room.before(node, f"muster='{old.resolve()}'\n{WITHOUT_MARATHON}")
-            r.room.restart(node)
-            r.until(f"the earlier release is ready on node {node}", lambda: not r.room.wrong())
-        for node in (2, 4):
-            r.room.before(node, "export MUSTER_MESOS_OBSERVER=no\n")
-            r.room.restart(node)
-            r.until("the cluster recovers", lambda: not r.room.wrong())
-        r.hold("the publisher runs the earlier release", r.room.publisher() in (1, 3))
-        changes(r, seen, 2)
-        r.until("exactly one upgraded node queries Marathon", lambda: [part(2).get("asks"), part(4).get("asks")].count(True) == 1)
-        for node in (2, 4):
-            r.hold(f"node {node} lists the nodes without Marathon support", part(node).get("nodes_without") == ["10.66.0.1", "10.66.0.3"], part(node))
-        for node in r.room.all_nodes():
-            r.room.before(node, "")
-            r.room.restart(node)
-            r.until(f"the current release is ready on node {node}", lambda: not r.room.wrong())
-        changes(r, seen, 2)
-    failed = seen.failed("connect") + seen.failed("reply")
-    r.hold("no new connection failed", not failed, failed[:5])
-    r.count(seen)
-
-
-@row("upgrade-one", "Switch one of four nodes between an earlier release and this one, keeping its saved state, under load",
+@row("upgrade-one", "Switch one of four nodes between the last release and this one, keeping its saved state, under load",
      holds="updates reach the node on both versions; no connection fails; its lookups pause at each restart")
 def upgrade_one(r):
-    for old in earlier_releases(r):
-        upgrade_one_from(r, old)
-
-
-def upgrade_one_from(r, old):
+    old = previous_release(r)
     tables = []  # with their handles, which change if a table is replaced
     with r.traffic() as seen:
-        for what, script in (("the earlier release", f"muster='{old.resolve()}'\n"), ("the current release", ""), ("the earlier release (rollback)", f"muster='{old.resolve()}'\n")):
+        for what, script in (("the last release", f"muster='{old.resolve()}'\n"), ("the current release", ""), ("the last release (rollback)", f"muster='{old.resolve()}'\n")):
             r.room.before(1, script)
             r.room.restart(1)
             r.until(f"{what} is ready", lambda: not r.room.wrong())
@@ -416,6 +356,5 @@ def upgrade_one_from(r, old):
         r.room.before(1, "")
         r.room.restart(1)
         r.until("the current release is ready", lambda: not r.room.wrong())
-    if version(old) >= (0, 3, 0):
-        r.hold("the upgrade kept the table with its counters and affinity", tables[0] == tables[1], tables)
+    r.hold("the upgrade kept the table with its counters and affinity", tables[0] == tables[1], tables)
     nothing_failed_but(r, seen, 1)

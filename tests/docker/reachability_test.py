@@ -1,4 +1,4 @@
-"""Compares every path between hosts and containers with the table in the Docker guide, and with earlier releases.
+"""Compares every path between hosts and containers with the table in the Docker guide, and with the last release.
 
 Node 1 has Docker's setting `icc` on, and node 2 has it off.
 """
@@ -8,7 +8,6 @@ import pytest
 from testkit import wait_until
 from testkit.programs import BUILD, SOURCE
 from testkit.reachability import DockerSetup, probe, reachability_site
-from testkit.releases import LAST_RELEASE
 from testkit.skips import require_release
 
 # The engine's suite, and whether each node has the userland proxy.
@@ -99,21 +98,13 @@ def find_open_paths(site):
     return found
 
 
-def test_long_upgrade_keeps_the_paths_of_earlier_releases(site):
-    programs = {version: require_release(version) for version in ("0.4.0", LAST_RELEASE)}
+def test_long_upgrade_keeps_the_paths_of_the_last_release(site):
+    programs = require_release()
     try:
-        site.run_daemons(programs["0.4.0"])
-        oldest = find_open_paths(site)
-        site.run_daemons(BUILD, docker_support=False)
-        without_rules = find_open_paths(site)
-        site.run_daemons(programs[LAST_RELEASE])
+        site.run_daemons(programs)
         previous = find_open_paths(site)
     finally:
         site.run_daemons(BUILD)
     for policy in FORWARD_POLICIES:
         check_table(site, policy)
-        # 0.4.0 also opened internal networks and unpublished ports, which Docker blocks.
-        restored = oldest[policy] & without_rules[policy]
-        if policy == "DROP":  # these stay closed as in 0.5.0, because the port may be published only on loopback
-            restored -= {path for path in restored if (path.caller.kind, path.by) == ("mesos", "address") and path.target.kind in BRIDGES}
-        wait_until_open(previous[policy] | restored)
+        wait_until_open(previous[policy])

@@ -248,7 +248,7 @@ def test_upgrade_and_rollback(fleet):
 
 
 def test_upgrade_from_the_last_release(fleet):
-    host, program = fleet.hosts[0], require_release(LAST_RELEASE) / "muster"
+    host, program = fleet.hosts[0], require_release() / "muster"
     shutil.copy(fleet.build_package(LAST_RELEASE, program), host.root / "root/old.deb")
     host.sh("dpkg --install /root/old.deb")
     assert host.status()["version"].startswith(LAST_RELEASE)

@@ -273,9 +273,6 @@ def test_configuration_survives_a_release_in_which_it_is_a_conffile(host):
     host.write(CONFIG_FILE, MESOS_CONFIG)
     host.sh(f"dpkg -i {DEB} </dev/null")
     assert host.read(CONFIG_FILE) == MESOS_CONFIG
-    host.write("/etc/muster/conf.d/role.toml", "")
-    assert "0.4.0 ignores /etc/muster/conf.d/role.toml" in host.sh("dpkg -i /root/old.deb </dev/null")
-    assert host.read(CONFIG_FILE) == MESOS_CONFIG
 
 
 def test_containers_start_and_stop_without_the_daemon(host):

@@ -5,7 +5,7 @@ import pytest
 from testkit import SOURCE, mentions, run
 from testkit.hosts import CONFIG_FILE, MESOS_CONFIG
 from testkit.lan import BACKEND, DNS_SERVER, OTHER_DNS_SERVER, SERVER_NAME, WEB_NAME
-from testkit.resolvers import MANAGERS, RESOLVED_DROP_IN, check_external_names, copy_release
+from testkit.resolvers import MANAGERS, RESOLVED_DROP_IN, check_external_names, restore_registration
 
 
 def check_all_names(host, server):
@@ -71,8 +71,7 @@ def test_lifecycle(host, lan, name):
                                             ("dhclient", False), ("resolved", True)])
 def test_setup_of_release_0_3_0(host, lan, name, converts):
     manager = prepare(host, name)
-    copy_release(host, "0.3.0")
-    host.sh("/root/muster resolv install")
+    restore_registration(host, "0.3.0", manager)
     host.reboot()
     check_all_names(host, DNS_SERVER)
     manager.change_server(host, lan, OTHER_DNS_SERVER)
@@ -87,20 +86,13 @@ def test_setup_of_release_0_3_0(host, lan, name, converts):
 
 
 def test_setup_of_release_0_4_0(host):
-    prepare(host, "resolved_drop_in")
-    copy_release(host, "0.4.0")
+    manager = prepare(host, "resolved_drop_in")
     host.write(RESOLVED_DROP_IN, f"[Resolve]\nDNS={OTHER_DNS_SERVER}\n")
-    host.sh("/root/muster resolv install; systemctl restart muster; muster resolv check")
+    restore_registration(host, "0.4.0", manager)
+    host.sh("systemctl restart muster; muster resolv check")
     host.wait_until(lambda: OTHER_DNS_SERVER in host.run("muster", "resolve", SERVER_NAME).stdout, "muster forwards to the replaced server")
     host.sh("muster resolv install")
     assert OTHER_DNS_SERVER in host.sh("resolvectl dns")
-
-    # After a rollback, that release replaces and removes the registration.
-    host.sh("/root/muster resolv install")
-    assert host.resolve(WEB_NAME) == [BACKEND]
-    host.sh("/root/muster resolv remove")
-    host.reboot()
-    assert "127.0.0.1" not in host.sh("resolvectl dns")
 
 
 def test_stopped_daemon_causes_only_a_warning(host):

@@ -35,7 +35,7 @@ def install_on_each_host(fleet, package):
 
 
 def test_upgrade_and_rollback_fail_no_request_and_reset_no_idle_connection():
-    program = require_release(LAST_RELEASE) / "muster"
+    program = require_release() / "muster"
     with private_fleet() as fleet:
         fleet.playbook("site.yml", muster_serial=3)
         old, new = fleet.build_package(LAST_RELEASE, program), fleet.build_package("1.0")

@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import shutil
 
 import pytest
 
@@ -11,7 +10,7 @@ from testkit.fleet import ControlNode
 from testkit.hosts import DEB
 from testkit.lan import BACKEND, DNS_SERVER, EXTERNAL_ADDRESS, EXTERNAL_NAME, MASTER_URL, WEB_NAME
 from testkit.releases import LAST_RELEASE
-from testkit.resolvers import MANAGERS, Resolved, check_external_names, copy_release
+from testkit.resolvers import MANAGERS, Resolved, check_external_names, restore_registration
 from testkit.skips import require_release
 
 LINK_ADDRESS = "169.254.61.42"  # of the interface muster-dns
@@ -120,9 +119,9 @@ def control(site):
         yield ControlNode(site, cleanup)
 
 
-def package_of(control, release):
-    """Returns a package with the program of a release, or the package under test for None."""
-    return control.build_package(release, require_release(release) / "muster") if release else control.build_package("1.0")
+def package_of(control, is_released):
+    """Returns a package with the program of the last release, or the package under test."""
+    return control.build_package(LAST_RELEASE, require_release() / "muster") if is_released else control.build_package("1.0")
 
 
 class DockerNode:
@@ -139,10 +138,10 @@ class DockerNode:
                 "for chain in INPUT FORWARD DOCKER-USER; do iptables -I $chain -s 198.51.100.0/24 -m comment --comment site-rule -j DROP; done")
         control.set_inventory({"hosts": {host.address: control.connection(host)}})
 
-    def run_role(self, mode, release=None, has_docker_network=True):
+    def run_role(self, mode, is_released=False, has_docker_network=True):
         config = {"mesos": {"masters": [MASTER_URL]}, "policy": {"mode": mode},
                   "network": {"dcos": {"subnet": "9.0.0.0/8", "docker": has_docker_network}}}
-        return self.control.playbook("site.yml", muster_package_file=str(package_of(self.control, release)), muster_config=config,
+        return self.control.playbook("site.yml", muster_package_file=str(package_of(self.control, is_released)), muster_config=config,
                                      muster_docker=True, muster_docker_restart=True)
 
     def restarts_docker(self, *arguments, **options):
@@ -199,10 +198,11 @@ def test_other_programs_see_no_change(host, name):
     host.reboot()
     check("a reboot")
 
-    # That release's verification would notice the effect of the accounts, which is absent if they are created later.
-    copy_release(host, "0.5.0")
-    host.sh(f"muster resolv remove; /root/muster resolv install --no-verify; dpkg -i {DEB}")
-    check("an upgrade from 0.5.0")
+    if isinstance(SETUPS[name], Resolved):
+        host.sh("muster resolv remove")
+        restore_registration(host, "0.5.0", SETUPS[name])
+    host.sh(f"dpkg -i {DEB}")
+    check("an upgrade")
     assert "would write" not in host.sh("muster resolv install --dry-run")
 
     host.sh("apt-get purge -y muster")
@@ -214,7 +214,7 @@ def test_role_makes_only_the_intended_differences(node):
     steps = {
         "installation": lambda: node.run_role("audit"),
         "second run": lambda: node.run_role("audit"),
-        "rollback": lambda: node.run_role("audit", LAST_RELEASE),
+        "rollback": lambda: node.run_role("audit", is_released=True),
         "upgrade": lambda: node.run_role("audit"),
         "removal": lambda: node.host.sh("apt-get purge -y muster"),
     }
@@ -231,7 +231,12 @@ def test_role_makes_only_the_intended_differences(node):
 
 
 def test_role_leaves_the_restart_of_an_auditing_node_to_the_operator(node):
-    assert node.restarts_docker("audit", "0.6.0")
+    """The node starts with a daemon.json of 0.6.0, which left Docker's proxy on during an audit."""
+    assert node.restarts_docker("audit")
+    settings = json.loads(node.host.read("/etc/docker/daemon.json"))
+    del settings["userland-proxy"]
+    node.host.write("/etc/docker/daemon.json", json.dumps(settings))
+    node.host.sh("systemctl restart docker; rm /var/cache/ansible-muster-docker.json")
     assert not node.restarts_docker("audit")
     node.host.wait_until(node.reports_pending_restart, "the status reports the restart")
     assert node.run_role("audit").hosts_with("changed") == []  # each run also passes the gate
@@ -244,9 +249,9 @@ def test_role_leaves_the_restart_of_an_auditing_node_to_the_operator(node):
     assert not node.has_proxy()
 
 
-def test_role_restarts_docker_for_a_new_policy_but_not_for_release_0_5_0(node):
+def test_role_restarts_docker_for_a_new_policy_but_not_for_a_rollback(node):
     assert node.restarts_docker("enforce", has_docker_network=False)
-    assert not node.restarts_docker("enforce", "0.5.0", has_docker_network=False)  # it turns off the proxy in the file
+    assert not node.restarts_docker("enforce", is_released=True, has_docker_network=False)
     assert not node.restarts_docker("enforce", has_docker_network=False)
     node.host.sh("muster docker remove")
     node.run_role("off")
@@ -256,22 +261,17 @@ def test_role_restarts_docker_for_a_new_policy_but_not_for_release_0_5_0(node):
 
 
 @pytest.mark.parametrize("release", OLD_LINK_ADDRESSES)
-def test_upgrade_keeps_a_used_address_and_rollback_leaves_no_route(host, control, release):
-    def install(package):
-        host.sh(f"dpkg --install {package}; muster status --wait 60")
-        assert host.resolve(WEB_NAME) == [BACKEND]
-
-    shutil.copy(package_of(control, release), host.root / "root/old.deb")
+def test_upgrade_of_the_unit_keeps_a_used_address(host, release):
     use_resolved(host)
     host.install("python3")
     before = observe(host)
     host.install_muster()
-    host.sh("dpkg --install /root/old.deb")
     host.start_muster()
-    host.sh("muster resolv install")
+    restore_registration(host, release, Resolved())
 
     with surviving_connection(host, OLD_LINK_ADDRESSES[release]):
-        install(DEB)
+        host.sh(f"dpkg --install {DEB}; muster status --wait 60")
+        assert host.resolve(WEB_NAME) == [BACKEND]
         assert "would write" not in host.sh("muster resolv install --dry-run")
         host.sh("muster resolv install; systemctl restart systemd-resolved muster-resolved")
     host.reboot()
@@ -279,9 +279,5 @@ def test_upgrade_keeps_a_used_address_and_rollback_leaves_no_route(host, control
     host.sh("ip link add uplink up type veth peer name switch; ip address add 10.1.0.11/24 dev uplink")  # as a late bridge
     assert host.sh("hostname -I").split() == [host.address, "10.1.0.11", LINK_ADDRESS]
 
-    install("/root/old.deb")
-    for command in ("true", "systemctl restart muster-resolved"):
-        assert LINK_ADDRESS not in host.sh(f"{command}; ip route show table all type unreachable")
-        assert host.sh(f"ip route get {OLD_LINK_ADDRESSES[release]}").startswith("local")
     host.sh("apt-get purge -y muster")
     check_no_trace_of_the_interface(host)

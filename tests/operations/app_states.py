@@ -121,8 +121,6 @@ class AppStates:
         api = Api.direct(enter=self._nodes[node].entered)
         while not self._stopping.wait(POLL_INTERVAL):
             try:
-                if api.get("/v1/status").get("apps") is None:  # releases before 0.5.0 report no states
-                    continue
                 states = {app["id"]: app["health"]["status"]["state"] for app in api.get("/v1/apps")}
             except NoResponse:
                 continue

@@ -53,8 +53,7 @@ def run_step(driver: Driver, clients: Clients, states: AppStates, step: Step, wo
     return Outcome(step, tuple(violations), verdict.settling_time(), problems), required - failed_probes
 
 
-def run_sequence(sequence: Sequence, binaries: Binaries, logs: pathlib.Path, on_outcome: Callable[[Outcome], None],
-                 has_failed: Callable[[Outcome], bool]) -> list[Outcome]:
+def run_sequence(sequence: Sequence, binaries: Binaries, logs: pathlib.Path, on_outcome: Callable[[Outcome], None]) -> list[Outcome]:
     """Returns the outcome of each step that ran, and saves the cluster's logs. Only failed steps end the run early."""
     steps = sequence.steps()
     outcomes: list[Outcome] = []
@@ -65,7 +64,7 @@ def run_sequence(sequence: Sequence, binaries: Binaries, logs: pathlib.Path, on_
                 outcome, working = run_step(driver, clients, states, step, working)
                 outcomes.append(outcome)
                 on_outcome(outcome)
-                if sum(map(has_failed, outcomes[-MAX_FAILED_STEPS_IN_A_ROW:])) == MAX_FAILED_STEPS_IN_A_ROW:
+                if sum(bool(one.violations) for one in outcomes[-MAX_FAILED_STEPS_IN_A_ROW:]) == MAX_FAILED_STEPS_IN_A_ROW:
                     break
         finally:
             driver.save_logs(logs)

@@ -2,8 +2,7 @@
 
 from .sequences import parse
 
-# Release 0.3.0 passes these sequences, and 0.4.0 fails them.
-REGRESSIONS_IN_0_4_0 = {
+FIXED_SEQUENCES = {
     # The workers may reject the observer only after a while. The further deployments reveal that.
     "agents-replaced-together": parse("replace-all-agents:together deploy:shop deploy:api"),
     "agents-replaced-while-workers-stopped": parse("replace-all-agents:workers-stopped"),
@@ -13,10 +12,6 @@ REGRESSIONS_IN_0_4_0 = {
     "suspended-app-starts-slowly": parse("blue-green:shop:fast blue-green:shop:fast"),
     "app-deleted-while-edge-daemon-stopped": parse("rename:shop:unseen"),
     "egress-filter-for-users": parse("filter-egress:2"),
-}
-
-FIXED_SEQUENCES = {
-    **REGRESSIONS_IN_0_4_0,
     "wrong-labels": parse("mislabel"),
     "public-port-moves": parse("change-ports:shop:admin+http change-ports:shop:http"),
     # The second operation of each pair moves the route to the app whose ID sorts first.

@@ -212,7 +212,7 @@ def test_the_comparison_lists_new_symptoms_and_slower_steps():
 SCALING = parse("scale:shop:1 scale:api:1 scale:shop:2 scale:api:2 delete:api")
 
 
-def run_failing_trial(monkeypatch, directory, failing="candidate", expect_regression=False):
+def run_failing_trial(monkeypatch, directory, failing="candidate"):
     """Every step fails on one of the two daemons. Returns whether the trial passed, and the steps that ran on the candidate."""
     steps = []
 
@@ -229,16 +229,12 @@ def run_failing_trial(monkeypatch, directory, failing="candidate", expect_regres
     monkeypatch.setattr("operations.execution.Driver", make_driver)
     monkeypatch.setattr("operations.execution.Clients", mock.MagicMock())
     monkeypatch.setattr("operations.execution.run_step", run_step)
-    settings = Settings(directory / "candidate", directory / "baseline", directory, 0, expect_regression, False)
+    settings = Settings(directory / "candidate", directory / "baseline", directory, 0, False)
     return Trial("trial", SCALING, settings).run(), len(steps)
 
 
 def test_three_failures_in_a_row_end_and_fail_a_sequence(monkeypatch, tmp_path):
     assert run_failing_trial(monkeypatch, tmp_path) == (False, 3)
-
-
-def test_a_known_regression_does_not_end_a_sequence(monkeypatch, tmp_path):
-    assert run_failing_trial(monkeypatch, tmp_path, expect_regression=True) == (True, len(SCALING.steps()))
 
 
 def test_a_baseline_that_ends_early_is_reported(monkeypatch, tmp_path, capsys):

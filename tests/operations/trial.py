@@ -21,7 +21,6 @@ class Settings:
     baseline: pathlib.Path | None
     logs: pathlib.Path
     shrink_runs: int
-    expect_regression: bool
     verbose: bool
 
 
@@ -49,12 +48,8 @@ class Trial:
             if self._settings.verbose:
                 print(f"[{time.strftime('%X')} {self.name}, {label}] {report.describe_progress(outcome)}", flush=True)
 
-        def has_failed(outcome: Outcome) -> bool:
-            """A failed step may end the run early, so this excludes the violations with which a trial can pass."""
-            return not self._settings.expect_regression and bool(outcome.violations)
-
         binaries = Binaries(tested=binary, previous=self._settings.baseline or binary)
-        return run_sequence(sequence, binaries, self._settings.logs / self.name / label, show_progress, has_failed)
+        return run_sequence(sequence, binaries, self._settings.logs / self.name / label, show_progress)
 
     def _judge(self) -> bool:
         settings = self._settings
@@ -65,8 +60,6 @@ class Trial:
         self._lines += report.describe_regressions(regressions)
         if baseline and (uncompared := len(outcomes) - len(baseline.result())) > 0:
             self._lines.append(f"  the comparison is incomplete, because a failure of the baseline persisted (steps left: {uncompared})")
-        if settings.expect_regression:
-            return any(regression.violations for regression in regressions)
 
         self._lines += report.describe_failures(outcomes)
         if skipped := len(self._sequence.steps()) - len(outcomes):

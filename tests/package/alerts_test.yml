@@ -20,7 +20,7 @@ tests:
       - {series: 'muster_problem{job="nodes",instance="n1",kind="state_old"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="agent_silent"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="tasks_held"}', values: '0x20 1 0x20 1 0x48'}
-      - {series: 'muster_problem{job="nodes",instance="n1",kind="hosts_held"}', values: '0x90'}
+      - {series: 'muster_problem{job="nodes",instance="n1",kind="old_release"}', values: '0x90'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="nodes_down"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="agents_unseen"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="vips_empty"}', values: '0x20 1 0x20 1 0x48'}
@@ -64,7 +64,7 @@ tests:
       - {series: 'muster_problem{job="nodes",instance="n2",kind="state_old"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n2",kind="agent_silent"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n2",kind="tasks_held"}', values: '0x20 1 0x20 1 0x48'}
-      - {series: 'muster_problem{job="nodes",instance="n2",kind="hosts_held"}', values: '0x90'}
+      - {series: 'muster_problem{job="nodes",instance="n2",kind="old_release"}', values: '0x90'}
       - {series: 'muster_problem{job="nodes",instance="n2",kind="nodes_down"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n2",kind="agents_unseen"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n2",kind="vips_empty"}', values: '0x20 1 0x20 1 0x48'}
@@ -107,7 +107,7 @@ tests:
       - {series: 'muster_problem{job="nodes",instance="n3",kind="state_old"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n3",kind="agent_silent"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n3",kind="tasks_held"}', values: '0x20 1 0x20 1 0x48'}
-      - {series: 'muster_problem{job="nodes",instance="n3",kind="hosts_held"}', values: '0x90'}
+      - {series: 'muster_problem{job="nodes",instance="n3",kind="old_release"}', values: '0x90'}
       - {series: 'muster_problem{job="nodes",instance="n3",kind="nodes_down"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n3",kind="agents_unseen"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n3",kind="vips_empty"}', values: '0x20 1 0x20 1 0x48'}
@@ -324,7 +324,7 @@ tests:
           - {labels: '{alertname="MusterAppCrashLoop",app="/orders"}', value: 1}
           - {labels: '{alertname="MusterAppDegraded",app="/db"}', value: 1}
           - {labels: '{alertname="MusterRouteFailing",app="/api"}', value: 1}
-  - name: a failing site fires one alert with the metrics of 0.6.0, whose fault has gaps
+  - name: a failing site fires one alert even if its fault has gaps
     interval: 1m
     input_series:
       - {series: 'muster_app_fault_start_time_seconds{job="nodes",instance="n1",app="/dead",state="failed",reason="unhealthy"}', values: '5x30'}

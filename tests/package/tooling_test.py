@@ -297,7 +297,7 @@ class RunCtest(unittest.TestCase):
 
     def test_strict_mode_requires_the_last_release(self):
         self.assertEqual(self.skipping("the last release, 1.0.0, is not built", 77, MUSTER_STRICT="1")[0], 1)
-        self.assertEqual(self.skipping("an older release is not built", 77, MUSTER_STRICT="1")[0], 0)
+        self.assertEqual(self.skipping("this source tree has no Git history", 77, MUSTER_STRICT="1")[0], 0)
 
     def test_strict_mode_finds_a_skip_inside_a_passing_program(self):
         self.assertEqual(self.skipping("sample", 0, MUSTER_STRICT="1")[0], 1)

@@ -71,7 +71,6 @@ test('VipFeed applies incremental responses', () => {
   assert.notEqual(next[0], first);
   assert.deepEqual([...totals(next)].map(([, total]) => total), [5, 9, 3]);
   assert.deepEqual(seen(feed.take({...all, vips: all.vips.slice(0, 1), connections: []})), [['v1', 0]]);  // another daemon
-  assert.equal(feed.take([vip('whole')])[0].address, vip('whole').address);  // a daemon without incremental responses
 });
 
 test('a fragment selects only a VIP, a node, an app or a task', () => {

@@ -18,8 +18,8 @@ test('all nodes of a network are listed, problems first, with the nodes that do 
       ['dcos', '10.66.0.1', '9.0.1.0/24', '3', '', 'self'],
       ['dcos', '10.66.0.2', '9.0.2.0/24', '16', '1,450', 'ok'],
       ['dcos', '10.66.0.4', 'none yet', '0', '1,450', 'probing']]);
-    assert.match(await page.textContent('#networks-absent'), /: 10\.66\.0\.8\. .*: 10\.66\.0\.9, 10\.66\.0\.10$/);
-    answer.too_old = answer.without = [];
+    assert.match(await page.textContent('#networks-absent'), /: 10\.66\.0\.9, 10\.66\.0\.10$/);
+    answer.without = [];
     await page.locator('#networks-absent').waitFor({state: 'hidden', timeout: 15_000});
   });
 });

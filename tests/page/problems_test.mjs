@@ -15,7 +15,7 @@ test('each problem links to its VIPs or nodes and to its runbook section', () =>
     problem('vips_empty', 'affected: mail.marathon:80/tcp, web.marathon:80/tcp and 4 more'),
     problem('nodes_down', 'affected: 10.66.0.12; also fd66::3.'),
     problem('not_saved', '/var/lib/muster: <a href="/elsewhere">full</a>'),
-    problem('hosts_held', '3 hosts'),
+    problem('old_release', '3 hosts'),
     problem('constructor', 'a kind that this page does not know')];
   const vips = [vip('web.marathon', []), vip('mail.marathon', [], {id: 2}), vip('b.marathon', [1], {id: 3})];
   const nodes = [node(1), node(2, {self: true}), node(12, {status: 'host_down'}), node(3, {endpoints: ['10.66.0.3:61420', '[fd66::3]:61420']})];
@@ -26,7 +26,7 @@ test('each problem links to its VIPs or nodes and to its runbook section', () =>
       ['#vip=web.marathon:80/tcp', '#vip=mail.marathon:80/tcp', 'runbook#a-vip-refuses-connections'],
       ['#node=10.66.0.12', '#node=10.66.0.3', 'runbook#nodes-do-not-see-each-other'],
       ['#node=10.66.0.2', 'runbook#the-state-is-not-saved'],
-      ['#nodes', 'runbook#many-backends-are-gone'],
+      ['#nodes', 'runbook#nodes-do-not-see-each-other'],
       ['#node=10.66.0.2', 'runbook#what-muster-status-says-first']]);
     await page.click('#health-details a[href^="#vip=mail"]');
     await page.locator('details[data-name^="mail"][open]').waitFor();

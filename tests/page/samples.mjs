@@ -88,7 +88,7 @@ export const edge = () => ({
 export const networks = () => {
   const of = (i, more) => ({address: `10.66.0.${i}`, subnets: [`9.0.${i}.0/24`], used: 0, mtu: 1450, full_sized: true, differs: false, takes_part: true, ...more});
   return {
-    address: '10.66.0.1', port: 64_000, mtu: 1450, works: true, mended: 0, problems: [], too_old: ['10.66.0.8'], without: ['10.66.0.9', '10.66.0.10'],
+    address: '10.66.0.1', port: 64_000, mtu: 1450, works: true, mended: 0, problems: [], without: ['10.66.0.9', '10.66.0.10'],
     networks: [{name: 'dcos', subnet: '9.0.0.0/8', docker: false, addresses: 253, full: false, nodes: [
       of(1, {used: 3, mtu: 0, full_sized: null}), of(2, {used: 16}),
       of(3, {used: 217, mtu: 1300, full_sized: false, subnets: ['9.0.3.0/24', '9.0.131.0/24']}), of(4, {subnets: [], full_sized: null})]}],

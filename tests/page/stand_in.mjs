@@ -3,6 +3,10 @@
 import {readFile} from 'node:fs/promises';
 import {createServer} from 'node:http';
 
+/** Converts a list of VIPs to a response of the incremental `/v1/vips` that replaces all of them. */
+const vipFeed = (vips) => ({since: 1, all: true, gone: [], open: [], vips: vips.map((vip, i) => ({...vip, id: i + 1})),
+  connections: vips.flatMap((vip) => [1, vip.connections ?? 0])});
+
 const kDirectory = new URL('../../metrics/page/', import.meta.url);
 const kTypes = {html: 'text/html', css: 'text/css', js: 'text/javascript', svg: 'image/svg+xml'};
 
@@ -28,6 +32,7 @@ export async function standIn(responses) {
     }
     let body = responses[url.pathname];
     if (typeof body === 'function') body = await body(url.searchParams);
+    if (url.pathname === '/v1/vips' && Array.isArray(body)) body = vipFeed(body);
     reply.writeHead(body === undefined ? 404 : 200, {'Content-Type': 'application/json'});
     reply.end(body === undefined ? '' : JSON.stringify(body));
   });

@@ -1,8 +1,4 @@
-"""A cluster of this build and an earlier release converges, and neither version rejects a message of the other.
-
-This build appends a hash to Items messages, a pseudo-shard to sync requests, and a fourth word to the tag `replica`.
-Every release must ignore these additions.
-"""
+"""A cluster of this build and the last release converges, and neither version rejects a message of the other."""
 
 import contextlib
 import secrets
@@ -13,7 +9,6 @@ from testkit import mesos, wait_until
 from testkit.loopback import Nodes
 from testkit.namespaces import ip
 from testkit.programs import MUSTER
-from testkit.releases import RELEASES
 from testkit.skips import require_release
 
 PUBLISHER, FOLLOWER, JOINER = 11, 12, 13
@@ -25,13 +20,13 @@ REJECTIONS = [
     *(f'muster_gossip_datagrams_dropped_total{{kind="{kind}"}}' for kind in ("malformed", "wrong_version", "wrong_cluster", "wrong_key")),
 ]
 
-pytestmark = [pytest.mark.parametrize("publisher", ["old_publisher", "new_publisher"]), pytest.mark.parametrize("version", RELEASES)]
+pytestmark = pytest.mark.parametrize("publisher", ["old_publisher", "new_publisher"])
 
 
 @pytest.fixture
-def programs(version, publisher):
+def programs(publisher):
     """Returns each node's binary. The follower's version differs from that of the other two nodes."""
-    old = require_release(version) / "muster"
+    old = require_release() / "muster"
     first, second = (old, MUSTER) if publisher == "old_publisher" else (MUSTER, old)
     return {PUBLISHER: first, FOLLOWER: second, JOINER: first}
 
@@ -87,6 +82,7 @@ def assert_no_rejections(nodes):
     for node, daemon in nodes.daemons.items():
         daemon.wait_until(lambda: daemon.metric(SENT_DATAGRAMS) != sent[node], f"node {node} has updated its metrics")
         assert {series: daemon.metric(series) for series in REJECTIONS} == dict.fromkeys(REJECTIONS, 0), f"node {node} has rejected a message"
+        assert "old_release" not in [problem["kind"] for problem in daemon.get("/v1/status")["problems"]]
     assert [node for node in nodes.daemons if nodes.publishes(node)] == [PUBLISHER]
 
 

@@ -1,15 +1,15 @@
 #!/usr/bin/env python3
-"""Checks that a build keeps everything that earlier releases offered: promise_test.py BUILD [--record VERSION STATE]
+"""Checks that a build keeps the last release's interfaces, and opens the state of all: promise_test.py BUILD [--record VERSION STATE]
 
-Each directory next to this file records one release: promise.json lists its interfaces, and state/ is the state directory
-of one of its daemons. To record a new release, run --record once with the release's BUILD directory and the STATE
-directory of a daemon that has run with an overlay network and a container. A recording is never written again.
-`empty_apps` is the file of an edge node with two suspended apps, which the ingress's unit tests read.
+Each directory next to this file records one release. state/ is the state directory of one of its daemons, and the key `state` of
+promise.json lists the DNS records in it. For the last release, promise.json also lists the interfaces. To record a new release, run
+--record once with the release's BUILD directory and the STATE directory of a daemon that has run with an overlay network and a
+container. That also removes the interfaces of the previous release. Other tests read the remaining files: `empty_apps` of an edge node
+with two suspended apps, `bird.conf`, and the files of `muster resolv install` for each resolver in `resolver-*`.
 
 The test compares commands and options, configuration keys and their defaults, exit statuses, HTTP routes with their JSON
 keys and types, metrics and their labels, the files of the package, and the DNS records served from the saved state alone.
-Additions are allowed. If a default has to change, remove it from promise.json and describe the upgrade step in
-docs/guides/upgrade-notes.md.
+Additions are allowed. If an interface has to change, remove it from promise.json and describe the upgrade step in the changelog.
 """
 import contextlib
 import json
@@ -24,10 +24,10 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from testkit import poll, require_namespaces  # noqa: E402
 from testkit.cluster import Cluster  # noqa: E402
+from testkit.releases import RELEASES  # noqa: E402
 
 HERE = pathlib.Path(__file__).resolve().parent
 LIMIT = 60  # seconds until a cluster exposes all recorded values, even on a busy machine
-RENAMED_FILES = {"/lib/systemd/network/05-muster.network": "/lib/systemd/network/0-muster.network"}  # in 0.6.0
 # The keys of these objects are DNS names, which vary between clusters.
 DNS_NAME_KEYS = re.compile(r"\.Records\.(As|AAAAs|SRVs|PTRs)\.[^.]+")
 PATHS = ("v1/status", "v1/vips", "v1/tasks", "v1/nodes", "v1/records", "v1/changes", "v1/version", "v1/config", "v1/enumerate",
@@ -76,8 +76,7 @@ def help_pages(build):
 
 def defaults(build):
     """Returns the default of each configuration key, or "" if the reference describes the default in prose."""
-    command = (build / "muster", "check-config", "--reference")
-    reference = capture(*command, "--markdown").stdout or capture(*command).stdout  # releases up to 0.8.0 always print Markdown
+    reference = capture(build / "muster", "check-config", "--reference", "--markdown").stdout
     return {key: value if re.fullmatch("`[^`]*`", value) else "" for key, value in re.findall(r"^\| `([^`]+)` \| (.*?) \|", reference, re.M)}
 
 
@@ -165,20 +164,20 @@ def statuses_without_daemon(build):
         return statuses(run, build / "muster", COMMANDS_WITHOUT_DAEMON, good=good, bad=bad)
 
 
-def observe_cluster(build, recordings):
+def observe_cluster(build, recorded):
     """Returns the HTTP statuses, JSON shapes, metrics and exit statuses of a cluster's first node.
 
-    Waits until the node has shown the interfaces of all `recordings`. Without any, observes it for 15 s.
+    Waits until the node has shown the `recorded` interfaces. Without a recording, observes it for 15 s.
     """
     found = {}
 
     def has_recorded_interfaces():
         nonlocal found
         found = sample_node(build, cluster.name, found)
-        return recordings and not any(missing_interfaces(recorded, found) for recorded in recordings)
+        return recorded and not missing_interfaces(recorded, found)
 
     with Cluster(APPS, nodes=2, build=build) as cluster:
-        poll(has_recorded_interfaces, LIMIT if recordings else 15, interval=0.5)
+        poll(has_recorded_interfaces, LIMIT if recorded else 15, interval=0.5)
         return {**found, "statuses": statuses(lambda *command: cluster.run(1, *command), build / "muster", COMMANDS_WITH_DAEMON)}
 
 
@@ -215,43 +214,54 @@ def differing(what, recorded, current):
     return [f"{what} {key}: {current.get(key, 'gone')}, and {value} before" for key, value in recorded.items() if current.get(key) != value]
 
 
-def observe_build(build, recordings=()):
+def observe_build(build, recorded=None):
     """Returns the build's interfaces in the format of promise.json, except for those that depend on saved state."""
     return {"help": help_pages(build), "defaults": defaults(build), "lonely": statuses_without_daemon(build), "package": package_files(build),
-            **observe_cluster(build, recordings)}
+            **observe_cluster(build, recorded)}
 
 
-def compare(build, state, recorded, current):
+def compare(recorded, current):
     gone = [f"{page}: {word} is gone" for page, known in recorded["help"].items() for word in known if word not in current["help"].get(page, ())]
     known = current["defaults"]
     gone += [f"muster.toml: {key} is gone" for key in recorded["defaults"] if key not in known]
     gone += differing("muster.toml: the default of", {key: value for key, value in recorded["defaults"].items() if value and key in known}, known)
     gone += differing("exit status without a daemon: muster", recorded["lonely"], current["lonely"])
-    gone += [f"the package: {file} is gone" for file in sorted({RENAMED_FILES.get(file, file) for file in recorded["package"]} - set(current["package"]))]
-    gone += [f"saved state: {record} is gone" for record in sorted(set(recorded["state"]) - set(served_records(build, state, recorded["state"])))]
+    gone += [f"the package: {file} is gone" for file in sorted(set(recorded["package"]) - set(current["package"]))]
     return gone + missing_interfaces(recorded, current) + differing("exit status with a daemon: muster", recorded["statuses"], current["statuses"])
 
 
-def record(build, released, state):
-    released.mkdir()
-    shutil.copytree(state, released / "state")
-    recording = {**observe_build(build), "state": served_records(build, released / "state")}
-    (released / "promise.json").write_text(json.dumps(recording, indent=1, sort_keys=True) + "\n")
+def read_recording(version):
+    return json.loads((HERE / version / "promise.json").read_text())
+
+
+def write_recording(version, recording):
+    (HERE / version / "promise.json").write_text(json.dumps(recording, indent=1, sort_keys=True) + "\n")
+
+
+def record(build, version, state):
+    (HERE / version).mkdir()
+    shutil.copytree(state, HERE / version / "state")
+    write_recording(version, {**observe_build(build), "state": served_records(build, HERE / version / "state")})
+    for earlier in set(RELEASES) - {version}:
+        write_recording(earlier, {"state": read_recording(earlier)["state"]})
 
 
 def main():
     require_namespaces()
     build = pathlib.Path(sys.argv[1]).resolve()
     if len(sys.argv) == 5 and sys.argv[2] == "--record":
-        record(build, HERE / sys.argv[3], pathlib.Path(sys.argv[4]))
+        record(build, sys.argv[3], pathlib.Path(sys.argv[4]))
         return 0
     broken = 0
-    recordings = {path.parent: json.loads(path.read_text()) for path in sorted(HERE.glob("*/promise.json"))}
-    current = observe_build(build, list(recordings.values()))
-    for released, recorded in recordings.items():
-        gone = compare(build, released / "state", recorded, current)
+    for path in sorted(HERE.glob("*/promise.json")):
+        version = path.parent.name
+        recorded = read_recording(version)
+        served = served_records(build, path.parent / "state", recorded["state"])
+        gone = [f"saved state: {record} is gone" for record in sorted(set(recorded["state"]) - set(served))]
+        if "routes" in recorded:
+            gone += compare(recorded, observe_build(build, recorded))
         broken += len(gone)
-        print(f"{released.name}: {len(gone)} incompatible changes", *gone, sep="\n  ")
+        print(f"{version}: {len(gone)} incompatible changes", *gone, sep="\n  ")
     return 1 if broken else 0
 
 

@@ -6,11 +6,7 @@ import re
 import socket
 import threading
 
-import pytest
-
 from testkit import LIMIT, MUSTER, mesos, require_programs, sh, wait_until
-from testkit.overlay import NETWORK_CONFIG, Overlay
-from testkit.releases import releases_since
 from testkit.single_node import SERVER_A, single_node
 from testkit.skips import require_release
 
@@ -43,9 +39,8 @@ def table_handle():
     return re.search(r"table ip muster \{ # handle (\d+)", sh("nft -a list table ip muster"))[1]
 
 
-@pytest.mark.parametrize("release", releases_since("0.3.0"))
-def test_connections_to_vips_survive_an_upgrade_and_a_rollback(directory, release):
-    released = require_release(release) / "muster"
+def test_connections_to_vips_survive_an_upgrade_and_a_rollback(directory):
+    released = require_release() / "muster"
     require_programs("nft")
     task = mesos.task("web.1", [mesos.port(BACKEND[1], *(f"{address}:{port}" for address, port in VIPS))], statuses=[mesos.status(SERVER_A)])
     with single_node(directory) as node, mesos.StubMaster(mesos.state([mesos.agent(SERVER_A)], [task])), contextlib.ExitStack() as stack:
@@ -55,8 +50,6 @@ def test_connections_to_vips_survive_an_upgrade_and_a_rollback(directory, releas
             node.start(CONFIG)
             node.wait_for_reconciliation()
             node.wait_until(lambda: node.get("/v1/status")["lb"]["backends"] == len(VIPS), "the daemon serves both VIPs")
-            if release not in releases_since("0.5.0"):  # later releases have this set too, so it would prove nothing
-                node.wait_until(lambda: ("outside_ports" in sh("nft list table ip muster")) == (program == MUSTER), "the daemon has written its rules")
 
         sh("ip route add default dev eth0")
         listener = stack.enter_context(socket.create_server(BACKEND))
@@ -76,21 +69,3 @@ def test_connections_to_vips_survive_an_upgrade_and_a_rollback(directory, releas
                 assert_carries_data(*connection)
         stop.set()
         load.result()
-
-
-def test_running_containers_get_the_rules_of_each_version():
-    released = require_release("0.4.0")
-    with Overlay(2, NETWORK_CONFIG, start=False) as overlay:
-        overlay.start(released / "muster")
-        overlay.wait_for_convergence()
-        node = overlay.nodes[0]
-        one, two = (overlay.add_container(each, plugin=released / "muster-cni") for each in overlay.nodes)
-
-        def source_rules():
-            return node.sh("nft list chain ip muster_net sources")
-
-        released_rules = source_rules()
-        for program in (MUSTER, released / "muster"):
-            node.restart(muster=program)
-            wait_until(lambda: (source_rules() == released_rules) != (program == MUSTER), "the daemon has written its rules")
-            wait_until(lambda: one.delivers(two.address) and two.delivers(one.address), "the containers reach each other")

@@ -296,7 +296,7 @@ TEST_CASE("rules of ours that somebody takes out of a firewall are put back at o
   }
 }
 
-TEST_CASE("muster's rules follow Docker's jumps, and replace those of earlier releases") {
+TEST_CASE("muster's rules follow Docker's jumps, and replace misplaced ones") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("the test uses nf_tables firewalls");
   Bridged net;
@@ -307,9 +307,7 @@ TEST_CASE("muster's rules follow Docker's jumps, and replace those of earlier re
   const std::string before = ruleset(net.node);
   net.node.shell(
       "for chain in FORWARD DOCKER-USER; do iptables-nft -I $chain -m conntrack --ctorigdst "
-      "11.0.0.0/8 -m comment --comment 'muster: VIPs 11.0.0.0/8' -j ACCEPT; done; "
-      "iptables-nft -I DOCKER -m conntrack --ctorigdst 11.0.0.0/8 -m comment --comment "
-      "'muster: VIPs 11.0.0.0/8' -j RETURN");
+      "11.0.0.0/8 -m comment --comment 'muster: VIPs 11.0.0.0/8' -j ACCEPT; done");
   BalancerOptions options = accepting();
   options.overlay.ranges = {*Prefix::parse("9.0.0.0/8")};
   const auto list = [&](const std::string& chain) {

@@ -29,7 +29,6 @@ namespace {
 
 constexpr std::size_t kProductionNodes = 5;
 constexpr std::size_t kNodes = 7;
-constexpr std::size_t kOlderNode = 3;  // in the runs with mixed versions
 constexpr std::size_t kLastNode = kProductionNodes - 1;
 constexpr Duration kRecoveryTime{20'000};
 constexpr std::array kApps{"web", "api", "db"};
@@ -47,7 +46,6 @@ enum class Fault : std::uint8_t {
 constexpr std::size_t kFaults = 8;
 
 struct Setup {
-  bool mixed_versions = false;
   bool plain_nodes = false;   // nodes 2, 3, 4 and 6 are no observers, and only 2 has masters
   bool local_agents = false;  // nodes 0 and 1 have `source = "agent"`
 };
@@ -56,7 +54,6 @@ class Trial {
  public:
   Trial(std::uint64_t seed, const Setup& setup)
       : rng_{seed},
-        mixed_{setup.mixed_versions},
         has_plain_nodes_{setup.plain_nodes},
         whole_{kNodes, seed, setup.local_agents ? local_agents() : nullptr, hosts()} {
     whole_.net.check_false_deaths = false;
@@ -132,7 +129,6 @@ class Trial {
 
   /// A minority loses the other nodes and the master, and gets the master back first.
   void partition() {
-    if (mixed_) return restart_from_old_disk();  // an older node would relay the minority's state
     const std::set<std::size_t> minority{pick_node(), pick_node()};
     log("partition " + std::to_string(*minority.begin()) + ',' +
         std::to_string(*minority.rbegin()));
@@ -164,7 +160,7 @@ class Trial {
   void replace_agents() {
     const bool without_masters = has_plain_nodes_ && rng_.chance(50);
     const std::set<std::size_t> away{without_masters ? 3 : pick_node(), kLastNode};
-    const std::uint64_t absence = mixed_ ? 0 : rng_.below(3);
+    const std::uint64_t absence = rng_.below(3);
     log("replace all agents, absence " + std::to_string(absence));
     if (absence == 1)
       for (const std::size_t node : away) whole_.kill(node);
@@ -178,7 +174,6 @@ class Trial {
 
   /// Most nodes are switched off, so the others remain a minority of the members.
   void shrink() {
-    if (mixed_) return restart_all();  // an older node would relay the minority's state
     log("shrink");
     const std::array<std::size_t, 3> removed{1, 2, 3};
     for (const std::size_t node : removed) whole_.kill(node);
@@ -209,7 +204,6 @@ class Trial {
   /// A production node starts with the configuration of staging, and later moves back. Its agent
   /// keeps its ID.
   void move_node() {
-    if (mixed_) return freeze_leader();  // an older node accepts both clusters
     const AgentId moved_agent = production_.agent_id(2);
     production_.replace_agent(2, now());
     staging_.replace_agent(2, now(), moved_agent);
@@ -260,8 +254,7 @@ class Trial {
   /// In half of the failovers, some agents do not reregister before recover().
   void maybe_fail_over() {
     if (rng_.chance(30)) return;
-    // An older node would relay the partial state of a node that has restarted alone.
-    const bool completes = rng_.chance(50) || mixed_;
+    const bool completes = rng_.chance(50);
     log(completes ? "failover" : "unfinished failover");
     production_.fail_over();
     run(200ms);
@@ -334,7 +327,6 @@ class Trial {
   std::map<std::size_t, Whole::Host> hosts() {
     std::map<std::size_t, Whole::Host> all;
     for (std::size_t i = 0; i < kNodes; ++i) all.emplace(i, host(i, i >= kProductionNodes));
-    all.at(kOlderNode).is_older_release = mixed_;
     return all;
   }
   Whole::AgentOf local_agents() {
@@ -346,10 +338,7 @@ class Trial {
   FaultyMesos& mesos_of(std::size_t i) {
     return i >= kProductionNodes || (i == kLastNode && moved_) ? staging_ : production_;
   }
-  std::size_t pick_node() {
-    const std::size_t node = rng_.below(kProductionNodes);
-    return mixed_ && node == kOlderNode ? kLastNode : node;
-  }
+  std::size_t pick_node() { return rng_.below(kProductionNodes); }
   const std::vector<std::byte>& old_disk(std::size_t node) {
     const auto& disks = disks_.at(node);
     return rng_.chance(50) ? disks.back() : disks[rng_.below(disks.size())];
@@ -370,7 +359,6 @@ class Trial {
   }
 
   Rng rng_;
-  bool mixed_;
   bool has_plain_nodes_;
   FaultyMesos production_{"production", 100};
   FaultyMesos staging_{"staging", 200};
@@ -390,11 +378,7 @@ TEST_SUITE_BEGIN("cluster and gossip");
 TEST_CASE("no fault misroutes traffic, and every node recovers by itself") {
   gossip::sim::for_seeds(12, 8, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
-    const bool mixed = seed % 4 == 3;
-    Trial trial{seed,
-                {.mixed_versions = mixed,
-                 .plain_nodes = !mixed && seed % 5 < 3,
-                 .local_agents = seed % 4 == 2}};
+    Trial trial{seed, {.plain_nodes = seed % 5 < 3, .local_agents = seed % 4 == 2}};
     for (int i = 0; i < 4; ++i) trial.inject_random_fault();
   });
 }

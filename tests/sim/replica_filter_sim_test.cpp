@@ -14,7 +14,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-bool has_same_replica(std::string_view own, std::string_view peer, std::string_view /*legacy*/) {
+bool has_same_replica(std::string_view own, std::string_view peer) {
   return own == peer;
 }
 
@@ -103,7 +103,7 @@ TEST_CASE_FIXTURE(WriterAndReader, "a download is refused once the server has an
   CHECK(reader_has("shard") == !changes);
 }
 
-TEST_CASE("records without a replica hash are accepted, as earlier releases send them") {
+TEST_CASE("a writer without an access rule sends no replica hash, and its records are accepted") {
   WriterAndReader nodes{false};
   nodes.write("small");
   nodes.write("large", kDownloadedBytes);

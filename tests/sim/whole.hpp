@@ -131,8 +131,6 @@ class Whole {
     bool observes = true;  // needs masters
     std::vector<std::size_t> join{0, 1, 2, 3};
     std::chrono::seconds clock_error{0};
-    /// Gossips like a release before 0.4.0: it neither advertises nor checks provenance.
-    bool is_older_release = false;
   };
 
   Whole(std::size_t nodes, std::uint64_t seed, AgentOf agents = nullptr,

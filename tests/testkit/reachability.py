@@ -101,15 +101,14 @@ class Site:
         return {Path(caller, target, by, protocol, destination) for caller in self.members for target, by, destination in targets
                 for protocol in PROTOCOLS if (caller, by) != (target, "address")}
 
-    def run_daemons(self, programs: pathlib.Path, docker_support: bool = True) -> None:
-        """Replaces the daemons. Without `docker_support`, they remove their rules from Docker's chains."""
+    def run_daemons(self, programs: pathlib.Path) -> None:
         for node in self.overlay.nodes:
-            node.configure(CONFIG + "[docker]\nenabled = true\n" * docker_support, 'driver = "nft"\nnamespace_folders = []')
+            node.configure(CONFIG + "[docker]\nenabled = true\n", 'driver = "nft"\nnamespace_folders = []')
             node.restart(muster=programs / "muster")
         self.overlay.wait_for_convergence()
         self.wait_for_vips()
         if self.members:
-            wait_until(lambda: all(("muster:" in engine.run("iptables", "-S").stdout) == docker_support for engine in self.engines),
+            wait_until(lambda: all("muster:" in engine.run("iptables", "-S").stdout for engine in self.engines),
                        "the daemons have updated Docker's chains")
 
     def wait_for_vips(self) -> None:

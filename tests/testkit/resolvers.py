@@ -1,9 +1,7 @@
 """The programs that can manage a host's resolver, and their setups."""
 
-import shutil
-
 from .lan import DNS_SERVER, EXTERNAL_ADDRESS, EXTERNAL_NAME, SERVER_NAME
-from .skips import require_release
+from .releases import stored_files
 
 STATIC_INTERFACES = "auto eth0\niface eth0 inet static\n  address 10.0.0.11/24\n  gateway 10.0.0.1\n"
 NETWORKD_CONFIG = "[Match]\nName=eth0\n[Network]\nDHCP=ipv4\nDomains=example.com\n"
@@ -113,6 +111,17 @@ def check_external_names(host, server):
     host.wait_until(lambda: host.resolve(EXTERNAL_NAME.split(".")[0]) == [EXTERNAL_ADDRESS], "the search domain applies")
 
 
-def copy_release(host, version):
-    """Copies the program of an earlier release to /root/muster."""
-    shutil.copy(require_release(version) / "muster", host.root / "root/muster")
+def restore_registration(host, version, manager):
+    """Gives the host the files that `muster resolv install` of a release wrote."""
+    is_resolved = isinstance(manager, Resolved)
+    if not is_resolved:
+        host.sh("mv /etc/resolv.conf /etc/resolv.conf.before-muster")
+    root = stored_files(version) / ("resolver-resolved" if is_resolved else "resolver-dhclient")
+    for file in root.rglob("*"):
+        path = f"/{file.relative_to(root)}"
+        if file.is_symlink():
+            host.sh(f"mkdir -p $(dirname {path}); ln -s {file.readlink()} {path}")
+        elif file.is_file():
+            host.write(path, file.read_text())
+    if is_resolved:
+        host.sh("systemctl daemon-reload; systemctl restart systemd-resolved $(ls /etc/systemd/system | grep ^muster-resolved)")

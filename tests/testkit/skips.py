@@ -7,7 +7,7 @@ import sys
 from typing import NoReturn
 
 from .programs import find_program, run
-from .releases import LAST_RELEASE, find_release, missing_release_reason
+from .releases import find_release, missing_release_reason
 
 SKIP_STATUS = 77
 
@@ -40,6 +40,6 @@ def require_ipv6() -> None:
         skip("the kernel has no IPv6 support")
 
 
-def require_release(version: str = LAST_RELEASE) -> pathlib.Path:
-    """Returns the directory with the programs of a release, such as "0.5.0"."""
-    return find_release(version) or skip(missing_release_reason(version))
+def require_release() -> pathlib.Path:
+    """Returns the directory with the programs of the last release."""
+    return find_release() or skip(missing_release_reason())

@@ -77,10 +77,7 @@ void note_jump(const std::string& target, bool is_conditional, std::uint64_t han
 void note_rule(const rules::Rule& rule, std::string_view tag, Chain& chain) {
   if (const std::string note = rule.comment(); forward::is_note(tag, note)) {
     chain.ours.emplace(note, rule.handle());
-    // Release 0.5.0 returned from this chain.
-    const bool is_outdated = rule.chain() == forward::kDockerPortsChain &&
-                             rules::evaluate_for_all(rule).verdict.kind == VerdictKind::leave_chain;
-    if (is_outdated || (chain.drops && forward::is_docker_chain(rule.chain())))
+    if (chain.drops && forward::is_docker_chain(rule.chain()))
       chain.misplaced.insert(rule.handle());
     return;
   }

@@ -10,9 +10,7 @@
 
 /// Counts the open connections of the VIPs with the policy least_connections.
 ///
-/// Such a VIP uses a size class of the policy `random`, and is also in the set `counted_vips`. An
-/// earlier release therefore keeps serving it, and deletes the sets and chains that it does not
-/// know.
+/// Such a VIP uses a size class of the policy `random`, and is also in the set `counted_vips`.
 namespace muster::lb::nft {
 
 /// A dump takes quadratic time, about half a second at this size. Further connections pass

@@ -20,8 +20,8 @@ bool has_elements(netlink::Socket& socket, const SchemaOptions& options, std::st
   return found;
 }
 
-/// Appends the optional rules that the kernel's table has or needs. A table of release 0.4.0 has
-/// no set of outside ports, and the transaction that creates the set must also fill it.
+/// Appends the optional rules that the kernel's table has or needs. If the set of outside ports is
+/// missing, the transaction that creates it must also fill it.
 void redeclare_optional_rules(netlink::Writer& out, netlink::Socket& socket,
                               const SchemaOptions& options) {
   const auto read = read_optional_rules(socket, options);

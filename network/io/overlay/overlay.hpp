@@ -59,7 +59,7 @@ class Overlay {
   /// Replaces the desired state and applies it in the background.
   void set_desired(OverlaySpec spec);
   /// Stops reconciling and leaves the kernel state in place. Direct routes return to the tunnel,
-  /// because nothing would probe them and earlier versions cannot replace them.
+  /// because nothing would probe them.
   void stop();
 
   struct Status {

@@ -147,7 +147,7 @@ Result<Tunnel> Tunnel::open() {
 Result<std::size_t> Tunnel::reconcile_device(const TunnelPlan& plan) {
   detail_ = kTunnelDevice;
   // The rules clear all marks, so packets are plain VXLAN. Group-based policy remains because
-  // earlier versions send marks, and recreate a device that lacks it.
+  // 0.9.0 recreates a device that lacks it.
   const auto device = vxlan::reconcile_device(socket_, {.name = kTunnelDevice,
                                                         .vni = kTunnelVni,
                                                         .self = plan.self,

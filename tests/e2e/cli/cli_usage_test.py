@@ -195,7 +195,7 @@ class TestOutput:
         assert json.loads(stub.query(SUCCESS, command, "--json").stdout) == response
 
     def test_vip_shows_the_daemons_report(self, stub):
-        assert "older" in stub.query(FAILURE, "vip", "web").stderr
+        assert "404" in stub.query(FAILURE, "vip", "web").stderr
         report = {"address": VIP["address"], "policy": "round_robin, affinity=600s", "status": {"state": "failed", "reason": "added_later"}}
         stub.responses["/v1/diagnosis/vips"] = [report]
         assert re.search(r"(?s)policy.*round_robin.*affinity=600s.*added_later", stub.query(PROBLEM, "vip", "web").stdout)

@@ -11,7 +11,6 @@ from testkit import mentions, wait_until
 from testkit.loopback import CONFIG, Nodes
 from testkit.namespaces import private_namespaces
 from testkit.programs import MUSTER, run
-from testkit.releases import LAST_RELEASE
 from testkit.skips import require_release
 
 
@@ -221,9 +220,8 @@ def test_missing_agent_delays_no_other_task(nodes):
 
 
 @pytest.mark.parametrize("order", [(11, 12, 13, 14), (14, 13, 12, 11)], ids=["observers_first", "observers_last"])
-@pytest.mark.parametrize("version", ["0.4.0", LAST_RELEASE])
-def test_updates_reach_all_nodes_during_an_upgrade_and_a_rollback(nodes, version, order):
-    old = require_release(version) / "muster"
+def test_updates_reach_all_nodes_during_an_upgrade_and_a_rollback(nodes, order):
+    old = require_release() / "muster"
     master, plain = nodes.master(5050, "production"), 14
     master.tasks = {"web.0": 31000}
 

@@ -1,4 +1,4 @@
-"""Every node learns of crash loops and failing routes, also with signed records and in a cluster with earlier releases."""
+"""Every node learns of crash loops and failing routes, also with signed records and in a cluster with the last release."""
 
 import contextlib
 import json
@@ -10,7 +10,6 @@ import pytest
 from testkit import require_programs, run, wait_until
 from testkit.cluster import NODE_CONFIG, Cluster, app
 from testkit.programs import MUSTER
-from testkit.releases import LAST_RELEASE
 from testkit.skips import require_release
 
 require_programs("haproxy")
@@ -48,11 +47,6 @@ class MixedCluster(Cluster):
         api = app("/api", 1, cmd=f"exec muster-dev serve --http $PORT0 --health-file {directory}/repaired",
                   labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "api.example.org"})
         super().__init__([api], options=["--edge"], daemon=directory / "muster")
-
-    def install(self, node, program):
-        (self.files / f"node{node}").unlink()
-        (self.files / f"node{node}").symlink_to(program)
-        self.restart_daemons(node)
 
     def marathon(self, *arguments, path=""):
         self.run(WORKER, "curl", "-sf", *arguments, f"http://10.66.0.250:8080/v2/apps{path}", check=True)
@@ -115,29 +109,10 @@ def test_facts_reach_all_nodes_without_polling(directory, is_signed):
 
 
 @pytest.mark.parametrize("old_node", [PUBLISHER, EDGE], ids=["old_publisher", "old_edge"])
-@pytest.mark.parametrize("version", ["0.5.0", LAST_RELEASE])  # 0.5.0 polls for the facts
-def test_release_exchanges_facts_with_this_one(directory, is_signed, version, old_node):
-    old = require_release(version) / "muster"
+def test_release_exchanges_facts_with_this_one(directory, is_signed, old_node):
+    old = require_release() / "muster"
     with MixedCluster(directory, is_signed, {old_node: old}) as cluster, cluster.client(), cluster.crash_loop():
         cluster.wait_for_failing(FAILING)
         (directory / "repaired").touch()
         cluster.wait_for_failing({"/orders": "crash_loop"})
-        cluster.assert_no_record_was_rejected()
-
-
-@pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
-def test_earlier_release_ignores_the_records_and_deletes_its_own(directory, version):
-    def remote_facts():
-        return [fact["kind"] for row in cluster.get(EDGE, "/v1/apps") for fact in row["health"]["facts"] if fact["node"] == "10.66.0.3"]
-
-    old = require_release(version) / "muster"
-    with MixedCluster(directory, True, {WORKER: old}) as cluster:
-        with cluster.client(), cluster.crash_loop():
-            cluster.wait_for_failing(FAILING, (EDGE, PUBLISHER))
-            assert "task_failures" in remote_facts()
-            wait_until(lambda: len({cluster.metric(node, "muster_gossip_records") for node in cluster.nodes}) == 1, "all nodes have the records")
-        cluster.install(PUBLISHER, old)
-        cluster.dev("scale", "/api", 2)
-        cluster.wait_for_backends(2, "api")
-        wait_until(lambda: not remote_facts(), "the facts of the earlier run are gone", detail=remote_facts)
         cluster.assert_no_record_was_rejected()

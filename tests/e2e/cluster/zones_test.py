@@ -103,8 +103,6 @@ def test_clients_use_the_reachable_backends_and_others_remain_last_resorts(clust
                        f"node {client} uses the backends of its side", detail=lambda: udp_backend_hosts(cluster, client), timeout=20)
             assert lost_udp_requests(namespace, 40, timeout=20) == 0
             assert cluster.backends(client, "single") == 1
-            assert cluster.get(client, "/v1/status")["gossip"]["held_host_deaths"] == 0
-            assert cluster.metric(client, "muster_cluster_held_host_deaths") == 0
 
 
 def test_distant_host_keeps_its_backends_until_the_host_itself_fails(cluster, switch, tap_devices):

@@ -104,7 +104,6 @@ def test_mixed_versions_pass_the_page_and_the_ansible_role(directory):
         for node in site.cluster.nodes:
             for command in ansible_checks():
                 wait_until(lambda: site.muster(node, *command).returncode == 0, f"{command} passes on node {node}")
-        assert line_mentions(connectivity(site)[1], "not tested", "to and from 10.66.0.2")
         site.block(3, 'iifname "eth0" tcp dport 31000-32000', "reject")
         wait_until(lambda: line_mentions(connectivity(site)[1], "10.66.0.1", "10.66.0.3", "31000-32000"), detail=lambda: connectivity(site))
         # Another node's firewall must not stop a rollout.

@@ -213,33 +213,22 @@ def request_until(stopped, apps):
     return count, wrong
 
 
-def test_upgrade_from_one_file_per_backend_fails_no_request(node):
-    released = require_release("0.2.0") / "muster"
+def test_upgrade_fails_no_request(node):
+    released = require_release() / "muster"
     apps = 90
     tasks = [app_task(f"app{number}", number, **({"BALANCE": "source"} if number % 10 == 0 else {})) for number in range(apps)]
-    tasks += [app_task(f"idle{number}", number) for number in range(100, 400)]
     node.serve(tasks, released)
-    old_files, old_pid = set(os.listdir(node.files / "backends")), node.haproxy_state()["pid"]
-    assert len(old_files) > BACKEND_FILES
-
-    def has_reloaded():
-        haproxy = node.haproxy_state()
-        return haproxy.get("answers") and haproxy["pid"] != old_pid and not haproxy["wants_reload"]
-
     stopped = threading.Event()
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         load = pool.submit(request_until, stopped, apps)
         try:
             node.daemon.stop()
             node.start_daemon()
-            node.daemon.wait_until(has_reloaded, "HAProxy loads the new version's files", detail=node.haproxy_state)
             node.add_task(app_task("new", 99))
             wait_until(lambda: get("new") == (200, "99"), "a new app is served")
         finally:
             stopped.set()
     count, wrong = load.result()
     assert count > 0 and wrong == []
-    new_files = set(os.listdir(node.files / "backends"))
-    assert len(new_files) <= BACKEND_FILES and new_files.isdisjoint(old_files)
     assert not node.haproxy_state()["last_error"]
     assert [get(f"app{number}") for number in range(apps)] == [(200, str(number)) for number in range(apps)]

@@ -8,10 +8,8 @@ import socket
 
 import pytest
 
-from testkit import MUSTER, mesos, require_programs, run, sh, wait_until
-from testkit.cluster import WEB_URL, Cluster, app
+from testkit import MUSTER, mesos, require_programs, run, sh
 from testkit.single_node import NODE, single_node
-from testkit.skips import require_release
 
 require_programs("nft")
 
@@ -34,8 +32,7 @@ class Site:
         self.node, self.stack, self.held = node, stack, []
         self.listeners = [stack.enter_context(socket.create_server((NODE, port))) for port in (MAIN, OTHER, THIRD)]
 
-    def start(self, config="", program=MUSTER):
-        self.node.command[0] = str(program)
+    def start(self, config=""):
         self.node.start('lb.driver = "nft"\n' + config)
         self.node.wait_until(lambda: self.backends() and not any(row["pending"] for row in self.backends()) and sh("ip route show proto 109"))
 
@@ -131,38 +128,3 @@ def test_invalid_canary_is_reported_and_serves_only_without_the_main_app(site, l
         assert "VIP_0_CANARY_PERCENT" in run(MUSTER, "trace", "/next").stdout
         site.listeners.pop(0).close()
         assert site.connect(10) == {OTHER: 10}
-
-
-@pytest.mark.parametrize("release", ["0.6.0"])  # the last release without least_connections and canaries
-def test_rollback_keeps_connections_and_removes_the_rules(site, release):
-    released = require_release(release) / "muster"
-    with master(*(task(f"web.{port}", port, VIP_0_POLICY="least_connections") for port in (MAIN, OTHER))):
-        site.start()
-        site.hang_main_until_avoided()
-        site.node.stop()
-        site.start(program=released)
-        site.node.wait_until(lambda: site.connect(100)[MAIN] > 30, "the shares are equal again")
-        assert not any(name in sh("nft list ruleset") for name in ("open_connections", "counted_vips", "count_output"))
-        for client, server in site.held:
-            client.sendall(b"x")
-            assert server.recv(1) == b"x"
-
-
-@pytest.mark.parametrize("release", ["0.6.0"])  # the last release without least_connections and canaries
-def test_node_of_an_earlier_release_accepts_the_tasks_and_balances_evenly(directory, release):
-    launcher = directory / "muster"
-    launcher.write_text(f"""#!/bin/sh
-[ "$(hostname)" = node2 ] || exec {MUSTER} "$@"
-sed '/^.mesos]/a observer = "no"' "$3" >"$3.edited"
-exec {require_release(release) / "muster"} agent --config "$3.edited"
-""")
-    launcher.chmod(0o755)
-    labels = {"VIP_0": "/web:80", "VIP_0_POLICY": "least_connections"}
-    apps = [app(name, 1, portDefinitions=[{"port": 0, "labels": labels | more}])
-            for name, more in (("/web", {}), ("/next", {"VIP_0_CANARY_PERCENT": "1"}))]
-    with Cluster(apps, nodes=2, daemon=launcher) as cluster:
-        cluster.wait_for_backends(2)
-        to_canary = [cluster.output(node, "curl", "-s", "-H", "Connection: close", f"{WEB_URL}[1-100]").count("task next") for node in (1, 2)]
-        assert to_canary[0] < 10 and to_canary[1] > 25
-        wait_until(lambda: cluster.metric(1, "muster_gossip_records") == cluster.metric(2, "muster_gossip_records"))
-        assert cluster.muster(2, "status", "--wait", "60s").returncode == 0

@@ -163,8 +163,8 @@ def test_kernel_stays_ahead_through_a_later_clean_restart(node, ending):
 
 
 @pytest.mark.parametrize("was_rolled_back", [False, True], ids=["no_marks", "stale_marks"])
-def test_kernel_stays_ahead_after_a_crash_of_an_earlier_release(node, was_rolled_back):
-    """Releases before 0.7.0 save the state, but neither write nor delete the marks."""
+def test_kernel_stays_ahead_with_the_state_of_an_earlier_release(node, was_rolled_back):
+    """A state that a release before 0.7.0 has saved has no marks, or stale ones."""
     deploy_without_saving(node, node.kill)
     (node.state_directory / "state").touch()
     unsaved = node.state_directory / "state.unsaved"

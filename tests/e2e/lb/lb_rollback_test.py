@@ -1,4 +1,4 @@
-"""An upgrade and a rollback keep the connections of a VIP whose size class the earlier release does not know."""
+"""An upgrade and a rollback keep the connections of a large and a small VIP, and need no repair of the rules."""
 
 import contextlib
 import socket
@@ -8,7 +8,6 @@ import threading
 import pytest
 
 from testkit import MUSTER, mesos, require_programs, sh
-from testkit.releases import LAST_RELEASE, RELEASES, releases_since
 from testkit.single_node import SERVER_A, single_node
 from testkit.skips import require_release
 
@@ -60,11 +59,9 @@ def new_connections():
     assert errors == []
 
 
-@pytest.mark.parametrize("release", RELEASES)
-def test_connections_survive_an_upgrade_and_a_rollback(directory, release):
-    released = require_release(release) / "muster"
+def test_connections_survive_an_upgrade_and_a_rollback(directory):
+    released = require_release() / "muster"
     require_programs("nft")
-    released_slots = BACKENDS if release in releases_since("0.5.0") else 1024
     tasks = [mesos.task(f"large.{number}", [mesos.port(31000, "11.0.0.1:80")], agent=number) for number in range(BACKENDS)]
     tasks.append(mesos.task("small.0", [mesos.port(31000, "11.0.0.2:80")]))
     addresses = [SERVER_A, *(f"10.3.0.{number}" for number in range(1, BACKENDS))]
@@ -73,28 +70,27 @@ def test_connections_survive_an_upgrade_and_a_rollback(directory, release):
         sh("ip route add local 10.3.0.0/24 dev lo")
         connections = []
 
-        def run_until_programmed(program, slots):
+        def run_until_programmed(program):
             node.command[0] = str(program)
             node.start('lb.driver = "nft"\n')
             node.wait_for_reconciliation()
-            node.wait_until(lambda: f"11.0.0.1 . 80 : 0:{slots:x}" in sh("nft list map ip muster vips_tcp", check=False)
-                            and sh("ip route show proto 109"), f"the large VIP has {slots} slots")
+            node.wait_until(lambda: f"11.0.0.1 . 80 : 0:{BACKENDS:x}" in sh("nft list map ip muster vips_tcp", check=False)
+                            and sh("ip route show proto 109"), f"the large VIP has {BACKENDS} slots")
             node.wait_until(lambda: node.get("/v1/status")["lb"]["vips"] == 2, "both VIPs are programmed")
             connections.extend(stack.enter_context(socket.create_connection(vip, timeout=60)) for vip in (LARGE_VIP, SMALL_VIP))
             assert all(map(echoes, connections))
             node.stop()
 
-        run_until_programmed(released, released_slots)
+        run_until_programmed(released)
         with new_connections():
-            run_until_programmed(MUSTER, BACKENDS)
-            run_until_programmed(released, released_slots)
+            run_until_programmed(MUSTER)
+            run_until_programmed(released)
 
 
-@pytest.mark.parametrize("release", [LAST_RELEASE])
 @pytest.mark.parametrize("conntrack_events", [0, 1])
-def test_optional_rules_need_no_repair_after_a_rollback_or_an_upgrade(directory, release, conntrack_events):
-    """A new table has no masquerading hook, and its rules depend on the sysctl. Release 0.8.0 knows neither."""
-    released = require_release(release) / "muster"
+def test_optional_rules_need_no_repair_after_a_rollback_or_an_upgrade(directory, conntrack_events):
+    """A new table has no masquerading hook, and its rules depend on the sysctl."""
+    released = require_release() / "muster"
     require_programs("nft")
     tasks = [mesos.task(f"app{number}.0", [mesos.port(31000, "%s:%d" % vip)]) for number, vip in enumerate((LARGE_VIP, SMALL_VIP))]
     state = mesos.state([mesos.agent(SERVER_A)], tasks, hostname=SERVER_A)
@@ -117,6 +113,6 @@ def test_optional_rules_need_no_repair_after_a_rollback_or_an_upgrade(directory,
 
         assert "chain postrouting" not in list_table_after_running(MUSTER)
         with new_connections():
-            assert "chain postrouting" in list_table_after_running(released)  # that release adds no hook later
+            assert "chain postrouting" not in list_table_after_running(released)
             assert ("chain first_response" in list_table_after_running(MUSTER)) == (conntrack_events == 0)
         assert len(table_handles) == 1

@@ -10,7 +10,6 @@ import pytest
 
 from testkit import mentions, run, wait_until
 from testkit.cni import DUAL_STACK, NETWORK, PLUGIN, Plugin, connect, private_node
-from testkit.releases import releases_since
 from testkit.skips import require_release
 
 BLUE = {"name": "blue", "cluster": "10.200.0.0/16", "subnets": ["10.200.5.0/24"], "mtu": 1450,
@@ -236,10 +235,9 @@ def test_search_domains_and_options_come_from_the_node_unless_configured(node, r
 
 # Compatibility
 
-@pytest.mark.parametrize("version", releases_since("0.2.0"))
-def test_previous_release_shares_files_and_tables_with_this_one(node, version):
+def test_previous_release_shares_files_and_tables_with_this_one(node):
     """Each version rebuilds the other's tables with all host ports, and deletes the other's containers."""
-    released = require_release(version) / "muster-cni"
+    released = require_release() / "muster-cni"
     node.set_networks({**DUAL_STACK, "name_server": GATEWAY, "second_name_server": "9.0.6.1", "allow_from": ["10.0.0.0/8"]})
     containers = []
     for program in (PLUGIN, released, PLUGIN):

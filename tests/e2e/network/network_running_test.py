@@ -7,7 +7,6 @@ import pytest
 
 from testkit import LIMIT, MUSTER, require_ipv6, wait_until
 from testkit.overlay import NETWORK_CONFIG, UPSTREAM, Overlay, network_config
-from testkit.releases import releases_since
 from testkit.skips import require_release
 
 
@@ -97,9 +96,8 @@ def test_disabled_ipv6_is_reported_and_ipv4_keeps_working(overlay):
     node.wait_for_no_problems()
 
 
-@pytest.mark.parametrize("version", releases_since("0.2.0"))
-def test_containers_survive_a_rolling_upgrade_and_rollback(version):
-    release = require_release(version)
+def test_containers_survive_a_rolling_upgrade_and_rollback():
+    release = require_release()
     require_ipv6()
     with Overlay(2, network_config() + 'subnet6 = "fd01:b::/64"\n', start=False) as overlay:
         one, two = overlay.nodes

@@ -15,7 +15,6 @@ from testkit.mesos import port
 from testkit.netns import address_family
 from testkit.policy import ALLOWED, DROPPED, DUAL_STACK_NETWORK, MASTER, REFUSED, PolicyOverlay, connect_tcp, policy_config, policy_labels, task_document
 from testkit.routing import vip_address
-from testkit.skips import require_release
 
 NFT_DRIVER = 'driver = "nft"'
 
@@ -717,19 +716,3 @@ def test_backend_is_ejected_only_if_it_really_fails(overlay, tenants):
     wait_until(lambda: connect_tcp(web, "10.9.9.9", 80) and ejected()[backends[0].address], "the closed backend is ejected")
     backends[0].serve(80)
     wait_until(lambda: not any(ejected().values()), "a probe restores the backend")
-
-
-def test_node_of_an_older_release_is_reported():
-    old_muster = require_release("0.2.0") / "muster"
-    require_ipv6()
-    with PolicyOverlay(2) as overlay:
-        new, old = overlay.nodes
-        new.configure(policy_config().replace("[mesos]\n", '[mesos]\nobserver = "no"\n'))
-        overlay.restart(new)
-        db, web = overlay.launch(new, "db", "db", "web"), overlay.launch(old, "web", "web")
-        old.configure(policy_config(""))
-        overlay.restart(old, old_muster)
-        wait_for_problem(new, old.address, "publisher")
-        wait_for_problem(new, old.address, "open")
-        assert {"node": old.address, "mode": "unsupported", "containers": 0} in new.get("/v1/policy")["nodes"]
-        wait_until(lambda: connect_tcp(web, db.address, 80) == REFUSED, "a caller without a known group is denied")

@@ -7,9 +7,9 @@ import pytest
 
 from testkit import MUSTER, find_program, line_mentions, mentions, require_ipv6, require_programs, wait_until
 from testkit.overlay import Overlay, network_config
-from testkit.routing import (BGP_CONFIG, CLIENT, NODE_AS, PRIVATE_PREFIX, PRIVATE_RANGE, ROUTER, VIP_RANGE, Stream, direct_config, make_router,
-                             node_bird, router_bird, wait_for_direct_paths, wait_for_path)
-from testkit.skips import require_release
+from testkit.releases import stored_files
+from testkit.routing import (BGP_CONFIG, CLIENT, NODE_AS, PRIVATE_PREFIX, PRIVATE_RANGE, ROUTER, VIP_RANGE, Stream, bird, direct_config,
+                             make_router, node_bird, router_bird, wait_for_direct_paths, wait_for_path)
 
 ROUTED = direct_config("routed", PRIVATE_RANGE) + f'allow_from = ["{CLIENT}"]\n' + BGP_CONFIG
 PEER = ["--as", NODE_AS, "--peer", ROUTER]
@@ -111,10 +111,10 @@ def test_dead_peer_is_reported_without_direct_routing(announcing_overlay):
 
 
 def test_configuration_of_release_0_3_0_works_and_is_reported(announcing_overlay):
-    node, released = announcing_overlay.nodes[0], require_release("0.3.0") / "muster"
+    node, config = announcing_overlay.nodes[0], (stored_files("0.3.0") / "bird.conf").read_text()
     node.configure(network_config(PRIVATE_RANGE), f'vip_range_v4 = "{VIP_RANGE}"\noutside = ["{CLIENT}"]')
     node.restart()
-    with router_bird(announcing_overlay), node_bird(node, "--vips", muster=released):
+    with router_bird(announcing_overlay), bird(node, node.directory, config):
         wait_until(lambda: announced(announcing_overlay) == ["10.128.1.0/24", VIP_RANGE], "the subnet and the VIP range are announced")
         output = check_output(node)
         assert mentions(output, "--vips") and mentions(output, "bgp.peers")

@@ -10,7 +10,6 @@ from testkit import MUSTER, check_duration, has_step, line_mentions, mentions, r
 from testkit.overlay import Overlay
 from testkit.policy import ALLOWED, REFUSED, PolicyOverlay, connect_tcp, policy_config
 from testkit.routing import Stream, direct_config, interface_to, path, switch_dropping, wait_for_direct_paths, wait_for_path
-from testkit.skips import require_release
 
 DUAL_STACK = direct_config() + 'subnet6 = "fd01:b::/64"\n'
 FULL_SIZE = 1450
@@ -225,17 +224,6 @@ def test_stale_routes_on_another_interface_are_replaced_or_removed():
         one.start()
         wait_until(lambda: "eth0" not in one.ip("route show proto 111"), "the routes are corrected", timeout=30)
         one.wait_for_no_problems()
-
-
-def test_rollback_to_a_release_without_direct_routes():
-    old_muster = require_release("0.2.0") / "muster"
-    with direct_pair() as overlay, Stream(*overlay.containers) as stream:
-        one, two = overlay.nodes
-        two.restart(overlay.config.replace('direct = "segment"', ""), old_muster)
-        wait_for_path(one, two, "unsupported")
-        wait_until(two.works, "the earlier release has taken over the routes")
-        assert "eth0" not in two.ip("route show proto 111")
-        stream.wait_for_progress()
 
 
 def test_cleanup_removes_direct_routes_and_rules():

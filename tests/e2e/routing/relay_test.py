@@ -17,7 +17,6 @@ from testkit.outside import CLIENTS, DIRECT_RETURN, MASQUERADING, OVERLAY_CONFIG
 from testkit.outside_traffic import Clients
 from testkit.packets import udp_packet, vxlan_payload
 from testkit.policy import ALLOWED, REFUSED, Task, connect_tcp, policy_labels, task_document
-from testkit.skips import require_release
 from testkit.routing import CLIENT, ROUTER
 
 DEVICE, PORT, VNI = "vip-muster", 61423, 2
@@ -119,9 +118,9 @@ def app(site):
 
 
 @contextlib.contextmanager
-def reconfigured(site, node, lb, **options):
+def reconfigured(site, node, lb):
     site.configure(node, lb)
-    site.restart(node, **options)
+    site.restart(node)
     try:
         yield
     finally:
@@ -550,46 +549,3 @@ def test_strict_conntrack_keeps_connections(site, app):
             assert clients.broken() == []
     finally:
         set_loose(1)
-
-
-def test_rollback_of_a_node_breaks_no_vip(site, app):
-    older = require_release("0.8.0") / "muster"
-    entry, node = site.nodes[0], site.nodes[3]
-    app.launch(3, 4)
-    with app.clients() as clients:
-        clients.start_connecting()
-        with reconfigured(site, node, MASQUERADING, muster=older):
-            wait_until(lambda: new_sources(site.client, app.address) == {entry.address}, "new connections are masqueraded")
-            assert clients.broken() == []
-            # The table that the older release ignores still ranks the first task's node, which now has none.
-            site.route_through(node)
-            assert clients.stop_connecting() == []
-            app.end(app.tasks[0])
-            app.launch(2)
-            wait_until(lambda: app.address not in node.sh("nft list set ip muster_return direct_b"), "the lease has expired", timeout=90)
-            with Clients(site.client, app.address) as later:
-                later.open(30, 0)
-                assert set(later.tasks()) == set(app.tasks)
-            assert problem_kinds(node) == set()
-    app.wait_for_mode("direct")
-
-
-def test_rollback_to_an_older_publisher_changes_nothing_for_known_tasks():
-    with Site(3, DIRECT_RETURN) as site:
-        older, entry, node = site.nodes
-        for follower in (entry, node):
-            follower.config_path.write_text(follower.config_path.read_text().replace("[mesos]\n", '[mesos]\nobserver = "no"\n'))
-        site.start()
-        site.route_through(entry)
-        app = App(site)
-        app.launch(3, 3, 3)
-        with app.clients() as clients:
-            site.configure(older, MASQUERADING)
-            site.restart(older, muster=require_release("0.8.0") / "muster")
-            app.launch(3)  # only the older publisher can report this task
-            assert app.mode(entry) == "direct"
-            assert new_sources(site.client, app.address) == {CLIENT}
-            site.restart(entry)
-            app.wait_for_mode(None, [entry])
-            wait_until(lambda: new_sources(site.client, app.address) == {entry.address}, "new connections are masqueraded")
-            assert clients.broken() == []

@@ -97,7 +97,6 @@ TEST_CASE("status says by which rules driver ipvs guards its VIPs") {
   CHECK(line("ipvs", "iptables", "the lock is held") ==
         "ipvs with iptables, 1 VIP, 3 backends; the lock is held");
   CHECK(line("off", "", "no driver can run") == "off; no driver can run");
-  // Daemons of earlier versions do not say it.
   CHECK(balancer_line({.driver = "ipvs", .vips = 2, .backends = 2, .last_error = ""}) ==
         "ipvs, 2 VIPs, 2 backends");
 }

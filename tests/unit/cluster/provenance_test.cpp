@@ -92,8 +92,7 @@ TEST_CASE("a provenance survives its text form, and any damaged text is handled"
     MUSTER_SHOW_SEED(seed);
     Rng rng{seed};
     const MesosLeader leader{std::string(rng.below(200), 'M'), std::string(rng.below(200), ' ')};
-    const Provenance provenance{static_cast<ReplicaState>(rng.below(3)), sanitized(leader),
-                                rng.chance(50)};
+    const Provenance provenance{static_cast<ReplicaState>(rng.below(3)), sanitized(leader)};
     std::string text = to_string(provenance);
     CHECK(text.size() <= 128);
     CHECK(parse_provenance(text) == provenance);
@@ -109,15 +108,17 @@ TEST_CASE("a node accepts records only from replicas with its own state and lead
     return to_string(Provenance{state, leader});
   };
   const std::string own = tag(established, kProduction);
-  CHECK(accepts_records(own, tag(established, {kProduction.id, "proxy:80"}), ""));
-  CHECK_FALSE(accepts_records(own, tag(established, {kStaging.id, kProduction.address}), ""));
-  CHECK_FALSE(accepts_records(own, tag(established, {}), ""));
-  CHECK_FALSE(accepts_records(own, tag(provisional, kProduction), ""));
-  // Earlier releases name no leader.
-  CHECK(accepts_records(own, "", ""));
-  CHECK(accepts_records(own, "", "0a0b0c0d 1a2b3c4d L- master:5050"));
-  CHECK_FALSE(accepts_records(own, "", "0a0b0c0d 1a2b3c4d -P master:5050"));
-  CHECK(accepts_records(tag(provisional, {}), "", "0a0b0c0d 1a2b3c4d LP master:5050"));
+  CHECK(accepts_records(own, tag(established, {kProduction.id, "proxy:80"})));
+  CHECK_FALSE(accepts_records(own, tag(established, {kStaging.id, kProduction.address})));
+  CHECK_FALSE(accepts_records(own, tag(established, {})));
+  CHECK_FALSE(accepts_records(own, tag(provisional, kProduction)));
+  CHECK_FALSE(accepts_records(own, ""));
+}
+
+TEST_CASE("the replica tag has the flag that 0.9.0 reads") {
+  CHECK(to_string(Provenance{established, {"id", "master:5050"}}) ==
+        "established id master:5050 A");
+  CHECK(to_string(Provenance{}) == "outdated   A");
 }
 
 TEST_CASE("a node with masters never follows the publisher of another leader") {

@@ -3,7 +3,7 @@
 
 #include <doctest/doctest.h>
 
-#include "cluster/core/participant.hpp"
+#include "cluster/core/replaced_agents.hpp"
 #include "tests/unit/cluster/samples.hpp"
 
 // Agents and local reports from a saved state, after Mesos has moved on.
@@ -55,14 +55,6 @@ struct Replica {
   void receive(const std::vector<RecordWrite>& writes) {
     cluster.replicate(writes, now);
     run(100ms);
-  }
-  void meet_observer(const Provenance& provenance) {
-    Member observer;
-    observer.id = NodeId{"observer"};
-    observer.metadata = {{std::string{kReplicaKey}, to_string(provenance)}};
-    Participant participant{cluster, NodeId{"self"}, "no", false, {}, now};
-    participant.decide({&observer, 1}, false, 0, now);
-    cluster.set_ignores_published(false);
   }
   void run(Duration time) {
     for (const TimePoint end = now + time; now < end; now += 50ms) cluster.on_timer(now, kWall);
@@ -161,7 +153,6 @@ TEST_CASE("the publisher removes a missing agent when another has its address an
 TEST_CASE("a follower removes a saved agent when its successor is published") {
   const Task old = make_task("old", "former");
   Replica follower{snapshot_of({kFormer}, {old})};
-  follower.meet_observer({.withholds_saved_agents = true});
   follower.receive(local_report(kFormer, {old}));
   REQUIRE(follower.serves("old"));
   follower.receive(Replica{}.publish(while_recovering(snapshot_of({kOther}, {}))));
@@ -173,7 +164,6 @@ TEST_CASE("a follower removes a saved agent when its successor is published") {
 TEST_CASE("a lagging peer does not bring back an agent that a follower has removed") {
   const Observation former = snapshot_of({kFormer}, {make_task("old", "former")});
   Replica follower{former};
-  follower.meet_observer({.withholds_saved_agents = true});
   follower.receive(Replica{}.publish(snapshot_of({kSuccessor}, {})));
   follower.receive(Replica{}.publish(former));
   CHECK_FALSE(follower.serves("old"));
@@ -186,14 +176,6 @@ TEST_CASE("a lagging peer does not bring back an agent that a follower has remov
   SUBCASE("the master lists both agents") {}
   follower.run(ReplacedAgents::kLag);
   CHECK(follower.serves("old") == !is_deleted);
-}
-
-TEST_CASE("a follower keeps its agent if a publisher of 0.7.0 publishes the predecessor") {
-  Replica follower{snapshot_of({kSuccessor}, {make_task("new", "successor")})};
-  follower.meet_observer(*parse_provenance("provisional leader 10.0.0.100:5050"));
-  follower.receive({{shard_of(kFormer), record_key(kFormer.id), *encode(kFormer)}});
-  follower.run(1min);
-  CHECK(follower.serves("new"));
 }
 
 TEST_CASE("a live local report ends a saved task while the master awaits the agent") {

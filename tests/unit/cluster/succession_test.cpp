@@ -305,21 +305,4 @@ TEST_CASE("an exclusion reaches followers, and survives a new publisher and a re
   }
 }
 
-TEST_CASE("under a publisher of an earlier release, an exclusion ends when the agent returns") {
-  TestNode publisher{true};
-  publisher.cluster.lead();
-  const Task old = task_on(1, "old", 1000);
-  fail_over(publisher, old, task_on(2, "new", 2000));
-  TestNode follower{true};
-  follower.receive(publisher.cluster.take_writes());
-  follower.cluster.set_instances_frozen(true);
-  CHECK(follower.state_of(old) == "superseded");
-  const Agent agent = numbered_agent(1);
-  follower.receive(
-      {{cluster::shard_of(agent), cluster::record_key(agent.id), *cluster::encode(agent)}});
-  CHECK(follower.state_of(old) == "serving");
-  follower.cluster.set_instances_frozen(false);
-  CHECK(follower.state_of(old) == "superseded");
-}
-
 TEST_SUITE_END();

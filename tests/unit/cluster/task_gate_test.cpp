@@ -108,7 +108,7 @@ TEST_CASE("the gate passes tasks that Marathon does not check, and the initial s
   CHECK_FALSE(nodes.holds(key("web")));
 }
 
-TEST_CASE("the gate ignores records that remain after an older release became the watcher") {
+TEST_CASE("the gate ignores records that remain after another node became the watcher") {
   Nodes nodes;
   const RecordWrite takeover{marathon_shard(FrameworkId{"F"}), watcher_key(),
                              *encode(WatcherRecord{"old", 1})};

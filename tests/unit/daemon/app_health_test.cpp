@@ -438,7 +438,7 @@ TEST_CASE_FIXTURE(WebApp, "only an edge node of the app's group can replace a fa
   CHECK(state_with({"internal"}) == "failed edge");
   CHECK(state_with({"internal", "External"}) == "degraded edge");
   CHECK(state_with({"*"}) == "degraded edge");
-  CHECK(state_with({}) == "degraded edge");  // an earlier release
+  CHECK(state_with({}) == "degraded edge");  // its groups are not known yet
   edge_nodes = {edge_node("b", {"external"})};
   edge_nodes.front().metadata.clear();  // its HAProxy has stopped too
   CHECK(state(115) == "failed edge");
@@ -493,10 +493,7 @@ TEST_CASE("nodes exchange the cause and the fix of a closed container in one fie
   CHECK(to_api(fact, {}).detail == sent.detail);
 }
 
-TEST_CASE("a fact of version 0.5.0 gets its reason and its severity") {
-  CHECK(from_api({"/web", "backends", "n", "", "", "refused"}, {})->reason ==
-        Reason::connection_refused);
-  CHECK(from_api({"/web", "route", "n", "", "", "", 30, 100}, {})->is_partial);
+TEST_CASE("a fact of an unknown kind is ignored") {
   CHECK_FALSE(from_api({"/web", "unknown"}, {}).has_value());
 }
 

@@ -3,6 +3,8 @@
 #include <doctest/doctest.h>
 
 #include "api/app.hpp"
+#include "base/byte_reader.hpp"
+#include "base/byte_writer.hpp"
 #include "daemon/lb/refusal_counter.hpp"
 #include "gossip/core/peer_filter.hpp"
 
@@ -134,13 +136,27 @@ TEST_CASE("the tag for app facts yields to the regular tags") {
   std::map<std::string, std::string> tags;
   for (const std::string_view tag : kRegularTags) tags.emplace(tag, "yes");
   const auto regular = tags;
-  tags.emplace(kAppFactsTag, "records");
+  tags.emplace(kAppFactsTag, "7");
   gossip::Profile profile;
   gossip::set_tags(profile, tags);
   CHECK(gossip::tags_of(profile) == regular);
   tags.erase(std::string{kSignerKey});
   gossip::set_tags(profile, tags);
   CHECK(gossip::tags_of(profile) == tags);
+}
+
+TEST_CASE("the replica tag is the second extra text of a profile, where 0.9.0 reads it") {
+  gossip::Profile profile;
+  gossip::set_tags(profile, {{std::string{kReplicaKey}, "own"}});
+  ByteReader in{profile.extra};
+  CHECK(in.text().empty());
+  CHECK(in.text() == "own");
+
+  ByteWriter out;
+  out.text("00000000 ? -P ");
+  out.text("peer");
+  profile.extra = std::move(out).release();
+  CHECK(gossip::tags_of(profile) == std::map<std::string, std::string>{{"replica", "peer"}});
 }
 
 TEST_CASE("refusals: a failed read does not count the old refusals again") {

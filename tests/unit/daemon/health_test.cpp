@@ -6,6 +6,7 @@
 
 #include <doctest/doctest.h>
 
+#include "base/gossip_tags.hpp"
 #include "base/text.hpp"
 #include "daemon/apps/app_health.hpp"
 #include "daemon/dns/dns_status.hpp"
@@ -268,13 +269,10 @@ TEST_CASE("each problem kind is reported with its cause") {
        "marathon",
        Level::warn,
        {"team"}},
-      {[](Inputs& p) {
-         p.marathon = MarathonStatus{
-             .configured = true, .reachable = true, .outdated_nodes = {"10.0.0.2", "10.0.0.3"}};
-       },
-       "marathon",
+      {[](Inputs& p) { p.gossip->unsupported_nodes = {"10.0.0.2 (0.8.0)"}; },
+       "old_release",
        Level::warn,
-       {"10.0.0.2, 10.0.0.3"}},
+       {"10.0.0.2 (0.8.0)", "0.9.0"}},
       {[](Inputs& p) { p.edge = EdgeHealth{.responsive = false, .error = "HAProxy does not run"}; },
        "edge",
        Level::bad,
@@ -311,10 +309,6 @@ TEST_CASE("each problem kind is reported with its cause") {
        "edge",
        Level::warn,
        {"cannot listen"}},
-      {[](Inputs& p) { p.edge = EdgeHealth{.responsive = true, .outdated_publisher = "10.0.0.2"}; },
-       "edge",
-       Level::warn,
-       {"10.0.0.2", "marathon.urls"}},
       {[](Inputs& p) { p.state.held_tasks = 1; }, "tasks_held", Level::warn, {"1 "}},
       {[](Inputs& p) { p.state.unreachable_agents = 2; }, "agents_unseen", Level::warn, {"2 "}},
       {[](Inputs& p) { p.state.shared_single_vips = {"db.marathon:5432 (a.1, b.1)"}; },
@@ -512,7 +506,7 @@ TEST_CASE("each problem kind is reported with its cause") {
     kinds.insert(found.front().kind);
     report += golden_line(found.front());
   }
-  CHECK(kinds.size() + 1 == kKinds.size());  // hosts_held remains only for its metric series
+  CHECK(kinds.size() == kKinds.size());
 
   Inputs inputs = healthy();
   inputs.certificates = {{"Certificate A", 0, kUnixTime + 1}, {"Certificate B", 0, kUnixTime - 1}};
@@ -633,6 +627,21 @@ TEST_CASE("a finding becomes a problem after its delay, and its start and end ar
   const auto resolved = tracker.update({cut}, kStart + seconds{61}).resolved;
   REQUIRE(resolved.size() == 1);
   CHECK(resolved.front().kind == "state_old");
+}
+
+TEST_CASE("only live members of a release before 0.9.0 are unsupported") {
+  const auto is_unsupported = [](const char* version, MemberStatus status = MemberStatus::alive) {
+    Member member;
+    member.status = status;
+    if (version != nullptr) member.metadata.emplace(kVersionTag, version);
+    return !find_unsupported_nodes({member}).empty();
+  };
+  for (const char* version : {"0.1.0", "0.8.0", "0.8.12"}) CHECK(is_unsupported(version));
+  for (const char* version : {"0.9.0", "0.9.1", "0.10.0", "0.100.0", "1.0.0", "10.0.0-rc1"}) {
+    CHECK_FALSE(is_unsupported(version));
+  }
+  CHECK(is_unsupported(nullptr));
+  CHECK_FALSE(is_unsupported("0.8.0", MemberStatus::left));
 }
 
 TEST_CASE("a host that is down for an hour counts as removed") {

@@ -157,7 +157,7 @@ TEST_CASE("edge port versions: a task that predates its app's ingress labels is 
   Task task = task_of_version("/web", 1, {"http", {{"0_VHOST", "a.org"}}});
   const Shared<MarathonApp> labeled = definition_of(task);
   task.edge_labels = {};
-  for (const bool predates : {false, true}) {  // otherwise an old publisher omits the labels
+  for (const bool predates : {false, true}) {  // otherwise a saved record lacks the labels
     Cluster cluster;
     task.app = predates ? Shared{MarathonApp{"/web", {port(10000)}, {}}} : labeled;
     cluster.put(task);

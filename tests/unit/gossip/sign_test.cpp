@@ -272,7 +272,7 @@ TEST_CASE("a key is changed for another without a gap") {
   CHECK(reader.store.root() == heir.store.root());
 }
 
-TEST_CASE("proofs travel where an earlier release reads no more") {
+TEST_CASE("proofs follow the other fields of a message") {
   Publisher publisher;
   const auto said = publisher.write(put("vips", "web", "11.0.0.1"));
   for (const Item& item : {Item{said[0]}, Item{ShardAnnounce{"vips", said[0].head}}}) {

@@ -323,24 +323,6 @@ TEST_CASE_FIXTURE(Planning, "direct return: relaying outlasts the option until i
   CHECK(apply(removed(first)) == ReturnPlan{});
 }
 
-TEST_CASE_FIXTURE(Planning,
-                  "direct return: a task keeps the option that an older publisher omits") {
-  Task with = task_on(2, 1);
-  Task without = task_on(2, 1, "11.0.0.1", false);
-  bool is_kept = true;
-  SUBCASE("a Mesos task") {}
-  SUBCASE("a static backend, whose policy can change") {
-    with.framework_id = without.framework_id = FrameworkId{std::string{kExternalFramework}};
-    is_kept = false;
-  }
-  apply(added(with));
-  apply(changed(with, without));
-  Task healthy = without;
-  healthy.health = Health::healthy;
-  apply(changed(without, healthy));
-  CHECK(planner.modes().contains(vip) == is_kept);
-}
-
 TEST_CASE_FIXTURE(Planning, "direct return: unsupported VIPs have a reason") {
   Task declared = task_on(2, 1);
   MasqueradeReason expected{};

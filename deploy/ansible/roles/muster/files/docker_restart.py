@@ -4,7 +4,7 @@ Run `begin` before the role changes anything, and `decide` after `muster docker 
 
 That command can change "userland-proxy" because of another version of muster, and the fallback name servers because of other
 nodes. These settings therefore cause a restart only together with a feature that the operator has enabled. The role decides
-this itself, because after a rollback the command is that of an earlier release.
+this itself, because after a rollback the command is that of the previous version.
 """
 
 import argparse
