@@ -34,10 +34,11 @@ std::string_view task_prefix(const TaskId&) noexcept;
 inline constexpr std::size_t kMaxEdgeLabel = 4000;         // bytes per value
 inline constexpr std::size_t kMaxEdgeLabels = 16U * 1024;  // NOLINT: bytes per app
 
-/// Replaces all edge labels of an app whose labels exceed kMaxEdgeLabels. Dropping only some would
-/// be unsafe, because a dropped label might restrict access.
+/// Marks an app whose labels exceed the limits. The ingress must not serve it, because a dropped
+/// label might restrict access. The app keeps the labels that define its routes, if these fit.
 inline constexpr std::string_view kTooManyEdgeLabels = "HAPROXY_TOO_LONG";
 
+/// Also accepts an access label with one typo in its prefix, such as HAPROXI_0_AUTH.
 bool is_edge_label(std::string_view name) noexcept;
 /// Adds the label to `kept`, with an uppercase name, if it is an edge label. A value that is too
 /// long is truncated and ends in "…", so that no parser accepts it as complete.

@@ -44,4 +44,18 @@ std::optional<std::string> nearest(std::string_view word, const std::vector<std:
   return best;
 }
 
+bool is_one_typo_apart(std::string_view a, std::string_view b) {
+  if (a.size() < b.size()) std::swap(a, b);
+  if (a.size() - b.size() > 1) return false;
+  std::size_t same = 0;
+  while (same < b.size() && ascii_lower(a[same]) == ascii_lower(b[same])) ++same;
+  a.remove_prefix(same);
+  b.remove_prefix(same);
+  if (b.empty()) return true;
+  if (a.size() > b.size()) return equals_ignoring_case(a.substr(1), b);
+  if (equals_ignoring_case(a.substr(1), b.substr(1))) return true;
+  return ascii_lower(a[0]) == ascii_lower(b[1]) && ascii_lower(a[1]) == ascii_lower(b[0]) &&
+         equals_ignoring_case(a.substr(2), b.substr(2));
+}
+
 }  // namespace muster

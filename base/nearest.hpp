@@ -11,4 +11,8 @@ namespace muster {
 /// all are far from it. For messages about names that people mistyped.
 std::optional<std::string> nearest(std::string_view word, const std::vector<std::string>& known);
 
+/// Returns true if the words differ in at most one insertion, deletion, replacement or swap of
+/// neighbors. Ignores letter case.
+bool is_one_typo_apart(std::string_view a, std::string_view b);
+
 }  // namespace muster

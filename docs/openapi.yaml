@@ -2504,7 +2504,7 @@ components:
           description: Number of instances that have no server slot yet.
           type: integer
         left_out:
-          description: Reason why HAProxy rejected this port's configuration, or empty.
+          description: Reason why HAProxy rejected this port's configuration or cannot check a password for its routes, or empty.
           type: string
         service_port_error:
           description: Reason why the service port is closed, or empty. Routes by host name are unaffected.

@@ -11,7 +11,7 @@ muster_library(edge::core
     core/cookies.hpp core/domains.hpp core/empty_apps.hpp core/recovery.hpp core/reload_schedule.hpp core/rule_files.hpp
     core/port_matching.hpp core/task_versions.hpp core/ejections.hpp core/route_moves.hpp core/traffic_counters.hpp
     core/haproxy_status.hpp core/node_probes.hpp core/operator_files.hpp core/port_checker.hpp core/scheduler.hpp
-    core/client_trust.hpp core/internal_ports.hpp
+    core/client_trust.hpp core/internal_ports.hpp core/stray_rules.hpp
   SOURCES
     core/additions.cpp core/runtime_responses.cpp core/apps.cpp core/backends.cpp core/runtime_commands.cpp core/compare.cpp core/config_text.cpp core/host_table.cpp
     core/label_names.cpp core/layout.cpp core/lookup.cpp core/dns_names.cpp core/marathon_lb_config.cpp core/dedicated_values.cpp core/port_rules.cpp
@@ -22,7 +22,7 @@ muster_library(edge::core
     core/cookies.cpp core/domains.cpp core/empty_apps.cpp core/recovery.cpp core/reload_schedule.cpp core/rule_files.cpp
     core/port_matching.cpp core/task_versions.cpp core/ejections.cpp core/route_moves.cpp core/traffic_counters.cpp
     core/operator_files.cpp core/port_checker.cpp core/scheduler.cpp
-    core/client_trust.cpp core/internal_ports.cpp
+    core/client_trust.cpp core/internal_ports.cpp core/stray_rules.cpp
   DEPENDS muster::base)
 
 muster_library(edge::io

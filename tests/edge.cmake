@@ -4,6 +4,7 @@ muster_test(edge_core_test LABEL unit PARSERS
     unit/edge/proxy_test.cpp unit/edge/permissions_test.cpp unit/edge/validation_test.cpp unit/edge/routes_property_test.cpp unit/edge/routes_test.cpp unit/edge/rules_test.cpp
     unit/edge/templates_test.cpp unit/edge/headers_test.cpp unit/edge/grouping_test.cpp unit/edge/recipes_test.cpp unit/edge/route_sharing_test.cpp
     unit/edge/ownership_test.cpp unit/edge/port_versions_test.cpp unit/edge/recovery_test.cpp unit/edge/ejections_test.cpp
+    unit/edge/label_mistakes_test.cpp unit/edge/label_mistakes_property_test.cpp
   DEPENDS muster::edge::core muster::edge::certs OpenSSL::Crypto)
 
 muster_test(edge_io_test LABEL unit
@@ -23,7 +24,7 @@ muster_pytest("edge: retries, marathon-lb recipes, gRPC, TLS passthrough and can
 muster_pytest("edge: valid certificates are served in every format, and invalid ones are reported" e2e/edge/certificates_test.py TIMEOUT 200)
 muster_pytest("edge: only a GET is repeated, and HAProxy's file descriptors are capped" e2e/edge/edge_haproxy_test.py SELECT "not upgrade")
 muster_pytest("edge: routes belong to apps, and the operator's rules apply to all of them" e2e/edge/edge_ownership_test.py)
-muster_pytest("edge: unreachable instances, counters of reused backends, and traces of rejected requests" e2e/edge/edge_routing_test.py)
+muster_pytest("edge: unreachable instances, counters of reused backends, label mistakes, nested paths, and traces of rejected requests" e2e/edge/edge_routing_test.py)
 muster_pytest("edge: muster-dev starts an ingress, where a route lasts until Marathon deletes the app" e2e/edge/dev_edge_test.py)
 muster_pytest("edge: hostile labels affect only their own app" e2e/edge/edge_hostile_labels_test.py)
 muster_pytest("edge: invalid, deleted and unwritable files do not interrupt the ingress" e2e/edge/edge_files_test.py)

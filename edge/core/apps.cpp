@@ -282,7 +282,7 @@ std::optional<std::vector<EmptyApp>> Apps::consume_empty_apps() {
   std::vector<EmptyApp> out;
   for (const Key& key : empty_apps_) {
     const App& app = apps_.at(key);
-    if (app.rules.ports.empty()) continue;
+    if (!app.rules.has_routes()) continue;
     out.push_back({key.framework, key.id, app.name, app.source, app.suspended, app.empty_since});
   }
   return out;
@@ -326,7 +326,7 @@ void Apps::update_source(const Key& key, App& app) {
   }
   if (app.source == nullptr) return;
   // An app that this node does not serve has nothing to keep. A restored app has no rules yet.
-  const bool is_served = app.rules.name.empty() || !app.rules.ports.empty();
+  const bool is_served = app.rules.name.empty() || app.rules.has_routes();
   if (!is_served || empty_apps_.size() >= kMaxEmptyApps ||
       (!app.source->app && scope_.empty_app_timeout == Duration::zero())) {
     app.source = nullptr;
@@ -461,7 +461,7 @@ void Apps::add_vip_instances(const App& app, const PortRules& rules, ServedPort&
 }
 
 void Apps::disable_unprotected_canaries(AppRules& rules) const {
-  std::erase_if(rules.ports, [&](const PortRules& port) {
+  rules.disable_ports_if([&](const PortRules& port) {
     const auto bypassed = canary_access_.find_bypassed_app(port);
     if (!bypassed) return false;
     rules.problems.push_back({"HAPROXY_" + std::to_string(port.index) + "_CANARY_PERCENT",
@@ -632,11 +632,7 @@ void Apps::publish(Merged now) {
   } else {
     problems_[name] = std::move(now.rules.problems);
   }
-  if (now.rules.ports.empty()) {
-    routes_.erase(name);
-  } else {
-    routes_.set(now.rules);
-  }
+  routes_.set(now.rules);
 }
 
 void Apps::put(const AppPort& port, ServedPort served) {

@@ -7,7 +7,8 @@ namespace muster::edge {
 Canaries::Canaries(std::span<const Claim* const> claims, std::size_t host_claims)
     : claims_{claims}, host_claims_{host_claims} {
   for (std::size_t i = 0; i < claims.size(); ++i) {
-    if (claims[i]->rules->canary_percent) canaries_.emplace(key_of_claim(i), claims[i]);
+    const PortRules& rules = *claims[i]->rules;
+    if (rules.canary_percent && !rules.disabled) canaries_.emplace(key_of_claim(i), claims[i]);
   }
 }
 

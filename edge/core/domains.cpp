@@ -49,7 +49,7 @@ std::vector<std::string> reserved_groups_of(std::string_view app, const Reserved
 
 void enforce_reservations(std::string_view app, const ReservedDomains& domains, AppRules& rules) {
   if (domains.empty()) return;
-  for (PortRules& port : rules.ports) {
+  const auto enforce = [&](PortRules& port) {
     std::erase_if(port.hosts, [&](const std::string& host) {
       const std::string refusal = refusal_of(app, host, port, domains);
       if (refusal.empty()) return false;
@@ -58,7 +58,9 @@ void enforce_reservations(std::string_view app, const ReservedDomains& domains, 
                                 {host}});
       return true;
     });
-  }
+  };
+  std::ranges::for_each(rules.ports, enforce);
+  std::ranges::for_each(rules.disabled_ports, enforce);
 }
 
 AppRules domain_boundaries(const ReservedDomains& domains) {

@@ -16,10 +16,11 @@ struct HostTable {
   std::map<std::string, Route> paths;
   std::vector<Shadowed> shadowed;
   std::set<Override> overrides;
+  std::map<AppPort, AppPort> blocked;  // see Routes::blocked()
 };
 
 /// `claims` is in order of precedence: the first `host_claims` belong to the host, and the rest to
-/// its wildcard. The `absent` ports have no backend, and count as unavailable.
+/// its wildcard. The `absent` ports have no backend, like the disabled ones.
 HostTable make_host_table(const std::string& host, const std::vector<const Claim*>& claims,
                           std::size_t host_claims, const std::set<AppPort>& absent);
 

@@ -2,9 +2,19 @@
 
 #include <algorithm>
 #include <array>
+#include <string>
+
+#include "base/text.hpp"
 
 namespace muster::edge {
 namespace {
+
+constexpr std::string_view kLabelPrefix = "HAPROXY_";
+
+constexpr auto kAppLabels = std::to_array<std::string_view>(
+    {"APP_ID", "DEPLOYMENT_ALT_PORT", "DEPLOYMENT_COLOUR", "DEPLOYMENT_GROUP",
+     "DEPLOYMENT_NEW_INSTANCES", "DEPLOYMENT_SCALED_AT", "DEPLOYMENT_STARTED_AT",
+     "DEPLOYMENT_TARGET_INSTANCES", "GROUP"});
 
 constexpr auto kSettings = std::to_array<std::string_view>({"AUTH",
                                                             "BACKEND_HEALTHCHECK_PORT_INDEX",
@@ -101,6 +111,22 @@ constexpr auto kRequirements =
                                 {"NETWORK_ALLOWED", "BACKEND_NETWORK_ALLOWED_ACL"}});
 
 }  // namespace
+
+LabelName split_label_name(std::string_view label) {
+  if (!label.starts_with(kLabelPrefix)) return {std::nullopt, label};
+  label.remove_prefix(kLabelPrefix.size());
+  const std::size_t end = label.find('_');
+  const auto index = parse_number<std::size_t>(label.substr(0, end));
+  if (!index || end == std::string_view::npos || std::to_string(*index) != label.substr(0, end)) {
+    return {std::nullopt, label};
+  }
+  return {index, label.substr(end + 1)};
+}
+
+bool is_app_label(std::string_view label) noexcept {
+  return label.starts_with(kLabelPrefix) &&
+         std::ranges::contains(kAppLabels, label.substr(kLabelPrefix.size()));
+}
 
 std::string_view replacement_label(std::string_view line) noexcept {
   const auto found = std::ranges::find_if(

@@ -1,11 +1,25 @@
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string_view>
 #include <vector>
 
 namespace muster::edge {
 
+inline constexpr std::string_view kAuthLabel = "AUTH";
+inline constexpr std::string_view kAllowlistLabel = "BACKEND_NETWORK_ALLOWED_ACL";
+
+/// The parts of `HAPROXY_{n}_NAME`.
+struct LabelName {
+  std::optional<std::size_t> index;  // unset if the label does not have this form
+  std::string_view name;
+};
+LabelName split_label_name(std::string_view label);
+
+/// Returns true for a known label of the whole app, such as HAPROXY_GROUP.
+bool is_app_label(std::string_view label) noexcept;
 /// Returns true if `HAPROXY_{n}_` followed by `name` is a known label.
 bool is_port_label(std::string_view name) noexcept;
 /// Returns true if the label's value consists of HAProxy directives.

@@ -85,11 +85,18 @@ bool operator<(const Claim& a, const Claim& b) {
 }
 
 void Routes::set(const AppRules& rules) {
-  put(rules.name, rules.ports);
+  std::vector<PortRules> ports = rules.ports;
+  ports.append_range(rules.disabled_ports);
+  put(rules.name, std::move(ports));
 }
 
 void Routes::erase(std::string_view app) {
   put(std::string{app}, {});
+}
+
+std::span<const PortRules> Routes::ports_of(std::string_view app) const {
+  const auto known = apps_.find(app);
+  return known == apps_.end() ? std::span<const PortRules>{} : known->second;
 }
 
 void Routes::put(std::string app, std::vector<PortRules> ports) {
@@ -104,7 +111,8 @@ void Routes::put(std::string app, std::vector<PortRules> ports) {
         claim(hosts_[host].claims, Claim{to, &port});
         hosts.insert(host);
       }
-      if (!port.port) continue;
+      changes_.disabled_ports |= port.disabled;
+      if (!port.port || port.disabled) continue;
       bind(binds_[bind_of(port)], to);
       binds.insert(bind_of(port));
     }
@@ -215,26 +223,32 @@ void Routes::rebuild(const std::string& host) const {
   const auto own = hosts_.find(host);
   own->second.shadowed = std::move(table.shadowed);
   own->second.overrides = std::move(table.overrides);
+  own->second.blocked = std::move(table.blocked);
   if (own->second.claims.empty()) hosts_.erase(own);
+}
+
+std::set<std::string> Routes::hosts_affected_by(const std::set<AppPort>& ports) const {
+  std::set<std::string> hosts;
+  for (const AppPort& port : ports) {
+    for (const PortRules& rules : ports_of(port.app)) {
+      if (rules.index == port.index) hosts.insert(rules.hosts.begin(), rules.hosts.end());
+    }
+  }
+  add_hosts_below_wildcards(hosts);
+  return hosts;
 }
 
 Routes::Tables Routes::without_instances(const std::set<AppPort>& absent) const {
   rebuild_stale_hosts();
-  std::set<std::string> hosts;
   std::set<Bind> binds;
   for (const AppPort& port : absent) {
-    const auto app = apps_.find(port.app);
-    if (app == apps_.end()) continue;
-    for (const PortRules& rules : app->second) {
-      if (rules.index != port.index) continue;
-      hosts.insert(rules.hosts.begin(), rules.hosts.end());
-      if (rules.port) binds.insert(bind_of(rules));
+    for (const PortRules& rules : ports_of(port.app)) {
+      if (rules.index == port.index && rules.port && !rules.disabled) binds.insert(bind_of(rules));
     }
   }
-  add_hosts_below_wildcards(hosts);
   Tables out = tables_;
   std::set<std::string> changed;  // unused
-  for (const std::string& host : hosts) {
+  for (const std::string& host : hosts_affected_by(absent)) {
     HostTable table = table_of(host, absent);
     replace(out.zones, host, std::move(table.zones), changed);
     replace(out.paths, host, std::move(table.paths), changed);
@@ -269,6 +283,26 @@ std::set<Override> Routes::overrides() const {
   rebuild_stale_hosts();
   std::set<Override> out;
   for (const auto& [name, host] : hosts_) out.insert(host.overrides.begin(), host.overrides.end());
+  return out;
+}
+
+std::map<AppPort, AppPort> Routes::blocked(const std::set<AppPort>& absent) const {
+  rebuild_stale_hosts();
+  std::set<AppPort> guards;
+  for (const AppPort& port : absent) {
+    for (const PortRules& rules : ports_of(port.app)) {
+      if (rules.index == port.index && rules.dedicated.auth) guards.insert(port);
+    }
+  }
+  const std::set<std::string> affected = hosts_affected_by(guards);
+  std::map<AppPort, AppPort> out;
+  for (const auto& [name, host] : hosts_) {
+    if (affected.contains(name)) {
+      out.merge(table_of(name, absent).blocked);
+    } else {
+      out.insert(host.blocked.begin(), host.blocked.end());
+    }
+  }
   return out;
 }
 

@@ -2,8 +2,8 @@
 
 // Selects the app for a request: compiles marathon-lb's rules into HAProxy maps.
 //
-// marathon-lb writes one rule for each port with hosts, and the first match wins: by descending
-// weight, then app name, then service port. HAProxy's map_beg finds the longest prefix instead.
+// Each port with hosts has one rule, and the first match wins: by descending weight, then by the
+// longer matching path, app name and service port. HAProxy's map_beg only finds the longest prefix.
 // Therefore each prefix in any rule of a host gets an entry with the first rule that matches it.
 //
 // Case-insensitive paths cannot share a map with case-sensitive ones, so they divide a host into
@@ -20,6 +20,10 @@
 // A request that matches no rule of its host falls back to the wildcard's entries. A host inherits
 // only the wildcard rules that restrict access (AUTH and redirects to HTTPS).
 //
+// A port without a backend keeps its rule, so its requests get status 503 instead of reaching
+// another app. So do the requests that need its password. It yields only to an app with the same
+// route.
+//
 // Changes mark the affected hosts as stale, and the next read rebuilds each of them once. Reads
 // therefore modify the object, and are thread-safe only while no host is stale.
 
@@ -29,6 +33,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -57,7 +62,8 @@ struct Route {
   /// Redirects HTTP to HTTPS. As in marathon-lb, any matching rule can enable this, not only the
   /// winning one.
   bool to_https = false;
-  /// If `to` has no AUTH, the first matching rule that has one.
+  /// If `to` has no AUTH, the first matching rule that has one. If that port has no backend,
+  /// HAProxy cannot check the password, and the route must get no backend either.
   std::optional<AppPort> guard;
   std::string root_redirect;  // redirect target for exactly "/", or empty
   std::optional<Canary> canary = {};
@@ -119,7 +125,10 @@ class Routes {
     std::set<std::string> zones;
     std::set<std::string> paths;
     std::set<Bind> ports;
-    bool empty() const noexcept { return zones.empty() && paths.empty() && ports.empty(); }
+    bool disabled_ports = false;  // an app's disabled ports have changed
+    bool empty() const noexcept {
+      return zones.empty() && paths.empty() && ports.empty() && !disabled_ports;
+    }
   };
   /// The source data of HAProxy's maps.
   struct Tables {
@@ -131,9 +140,11 @@ class Routes {
   /// Replaces the app's rules. Unchanged rules cost only a comparison.
   void set(const AppRules&);
   void erase(std::string_view app);
+  /// Returns the app's ports, followed by its disabled ones.
+  std::span<const PortRules> ports_of(std::string_view app) const;
 
   const Tables& tables() const;
-  /// Returns the tables as if these ports had no instances.
+  /// Returns the tables as if these ports had no backend.
   Tables without_instances(const std::set<AppPort>& absent) const;
   const std::map<std::string, std::string>& zones() const { return tables().zones; }
   const std::map<std::string, Route>& paths() const { return tables().paths; }
@@ -149,6 +160,8 @@ class Routes {
   /// Returns the claims on one service port that receive no connections.
   std::vector<Shadowed> shadowed(const Bind&) const;
   std::set<Override> overrides() const;
+  /// Returns the ports with a route whose Route::guard is disabled or `absent`, with that guard.
+  std::map<AppPort, AppPort> blocked(const std::set<AppPort>& absent) const;
   /// Returns the ports whose wildcard rules exceed the limit for inheritance, with the wildcard.
   std::map<AppPort, std::string> uninherited() const;
 
@@ -157,6 +170,7 @@ class Routes {
     std::set<Claim> claims;
     std::vector<Shadowed> shadowed;
     std::set<Override> overrides;
+    std::map<AppPort, AppPort> blocked;
     // For a wildcard: its restricting claims, split by whether the hosts below it inherit them.
     std::vector<Claim> inherited;
     std::set<AppPort> uninherited;
@@ -164,6 +178,7 @@ class Routes {
 
   void put(std::string app, std::vector<PortRules> ports);
   void add_hosts_below_wildcards(std::set<std::string>& hosts) const;
+  std::set<std::string> hosts_affected_by(const std::set<AppPort>& ports) const;
   HostTable table_of(const std::string& host, const std::set<AppPort>& absent) const;
   void rebuild_stale_hosts() const;
   void update_inheritance() const;

@@ -1,7 +1,6 @@
 #include "edge/core/rules.hpp"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "base/problems.hpp"
@@ -10,15 +9,12 @@
 #include "edge/core/label_names.hpp"
 #include "edge/core/label_syntax.hpp"
 #include "edge/core/port_rules.hpp"
+#include "edge/core/stray_rules.hpp"
 
 namespace muster::edge {
 namespace {
 
 constexpr std::string_view kPrefix = "HAPROXY_";
-constexpr auto kAppLabels = std::to_array<std::string_view>(
-    {"APP_ID", "DEPLOYMENT_ALT_PORT", "DEPLOYMENT_COLOUR", "DEPLOYMENT_GROUP",
-     "DEPLOYMENT_NEW_INSTANCES", "DEPLOYMENT_SCALED_AT", "DEPLOYMENT_STARTED_AT",
-     "DEPLOYMENT_TARGET_INSTANCES", "GROUP"});
 
 std::string_view value_of(const Labels& labels, const std::string& name) {
   const auto found = labels.find(name);
@@ -54,12 +50,10 @@ PortLabels labels_of_port(const Labels& labels, std::size_t index) {
 void report_unknown_labels(const Labels& labels, std::size_t ports,
                            std::vector<LabelProblem>& problems) {
   for (const auto& [label, value] : labels) {
-    if (!label.starts_with(kPrefix)) continue;  // a network policy label
-    const std::string_view name = std::string_view{label}.substr(kPrefix.size());
-    if (std::ranges::find(kAppLabels, name) != kAppLabels.end()) continue;
-    const std::size_t end = std::min(name.find('_'), name.size());
-    const auto index = parse_label_number<std::size_t>(name.substr(0, end));
-    if (!index || end == name.size() || std::to_string(*index) != name.substr(0, end)) {
+    if (!is_edge_label(label)) continue;  // a network policy label
+    if (is_app_label(label)) continue;
+    const auto [index, name] = split_label_name(label);
+    if (!index) {
       problems.push_back(
           {label,
            "is not a known marathon-lb label; per-port labels have the form HAPROXY_0_VHOST"});
@@ -67,7 +61,7 @@ void report_unknown_labels(const Labels& labels, std::size_t ports,
       problems.push_back({label, "refers to port index " + std::to_string(*index) +
                                      ", but the app's port count is " + std::to_string(ports) +
                                      " and indexes start at 0"});
-    } else if (!is_port_label(name.substr(end + 1))) {
+    } else if (!is_port_label(name)) {
       problems.push_back({label, "is not a known marathon-lb label"});
     }
   }
@@ -111,20 +105,39 @@ int repetition_rank(const TaskPort& first, const TaskPort& second) {
   return first.protocol == "udp" && second.protocol != "udp" ? 2 : 1;
 }
 
+/// Disables all ports of an app that has lost labels to the size limits.
+void disable_oversized_app(AppRules& app) {
+  app.disable_ports_if([](const PortRules&) { return true; });
+  LabelProblem problem{"HAPROXY_…", "labels are too many, or exceed " +
+                                        std::to_string(kMaxEdgeLabels) +
+                                        " bytes in total; the app is not exposed"};
+  for (const PortRules& port : app.disabled_ports) problem.hosts.append_range(port.hosts);
+  app.problems = {std::move(problem)};
+}
+
 }  // namespace
+
+void AppRules::disable_ports_if(const std::function<bool(const PortRules&)>& predicate) {
+  for (PortRules& port : std::exchange(ports, {})) {
+    port.disabled = predicate(port);
+    (port.disabled ? disabled_ports : ports).push_back(std::move(port));
+  }
+}
+
+bool AppRules::has_routes() const {
+  return !ports.empty() || std::ranges::any_of(disabled_ports, [](const PortRules& port) {
+    return !port.hosts.empty();
+  });
+}
 
 AppRules read_rules(std::string_view app, const Labels& labels,
                     const std::vector<Port>& service_ports, const std::vector<TaskPort>& ports,
                     const Scope& scope) {
   AppRules out;
   out.name = app;
-  if (labels.contains(std::string{kTooManyEdgeLabels})) {
-    out.problems.push_back({"HAPROXY_…", "labels exceed " + std::to_string(kMaxEdgeLabels) +
-                                             " bytes in total; the app is not exposed"});
-    return out;
-  }
   const auto counted = indexed_ports(ports, service_ports.size());
   const std::size_t count = std::max(counted.size(), service_ports.size());
+  const std::vector<StrayRule> strays = find_stray_rules(labels, count);
   const auto group_of_app = value_of(labels, "HAPROXY_GROUP");
   bool in_scope = is_served(scope, group_of_app);
   for (std::size_t index = 0; index < count; ++index) {
@@ -140,16 +153,19 @@ AppRules read_rules(std::string_view app, const Labels& labels,
     }
     const auto service_port =
         index < service_ports.size() ? std::optional{service_ports[index]} : std::nullopt;
-    auto rules = read_port(index, own, service_port, scope.strict, out.problems);
-    if (rules) out.ports.push_back(std::move(*rules));
+    auto rules = read_port(index, own, service_port, scope.strict, strays, out.problems);
+    if (rules) (rules->disabled ? out.disabled_ports : out.ports).push_back(std::move(*rules));
   }
   if (!in_scope && !has_group_label(labels) && !labels.empty()) {
     out.problems.push_back(
         {"HAPROXY_GROUP", "is missing, so no label has an effect: set it to one of edge.groups"});
   }
-  if (!in_scope) return out;
-  report_unknown_labels(labels, count, out.problems);
-  read_deployment(labels, out);
+  if (labels.contains(std::string{kTooManyEdgeLabels})) {
+    disable_oversized_app(out);
+  } else if (in_scope) {
+    report_unknown_labels(labels, count, out.problems);
+    read_deployment(labels, out);
+  }
   enforce_reservations(app, scope.domains, out);
   return out;
 }

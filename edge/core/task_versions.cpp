@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "edge/core/empty_apps.hpp"
+#include "edge/core/stray_rules.hpp"
 
 namespace muster::edge {
 namespace {
@@ -93,8 +94,13 @@ AppRules TaskVersions::update(const std::string& app, const Task& source, const 
   const std::vector<TaskPort>& ports = current != nullptr ? current->ports
                                        : declared == 0    ? source.ports
                                                           : none;
-  AppRules rules = read_rules(app, labels, source.app->service_ports, ports, scope);
   const auto indexed = indexed_ports(ports, declared);
+  const bool knows_port_count = current != nullptr || declared > 0;
+  AppRules rules =
+      knows_port_count
+          ? read_rules(app, labels, source.app->service_ports, ports, scope)
+          : read_rules(app, without_rules_of_new_ports(labels, *source.edge_labels, indexed.size()),
+                       {}, ports, scope);
   port_names_ = current != nullptr ? names_of(indexed) : std::vector<std::string>{};
   port_names_.resize(std::max(indexed.size(), declared));
   service_ports_[declared] = source.app->service_ports;

@@ -4,9 +4,9 @@
 #include <array>
 
 #include "base/canary_label.hpp"
+#include "base/nearest.hpp"
 #include "base/problems.hpp"
 #include "base/text.hpp"
-#include "mesos/core/label_hints.hpp"
 
 namespace muster::mesos {
 namespace {

@@ -6,6 +6,7 @@
 
 #include "base/app.hpp"
 #include "base/endpoint.hpp"
+#include "base/nearest.hpp"
 #include "base/problems.hpp"
 #include "base/text.hpp"
 
@@ -76,20 +77,6 @@ std::string_view traefik_equivalent(std::string_view key) {
 }
 
 }  // namespace
-
-bool is_one_typo_apart(std::string_view a, std::string_view b) {
-  if (a.size() < b.size()) std::swap(a, b);
-  if (a.size() - b.size() > 1) return false;
-  std::size_t same = 0;
-  while (same < b.size() && ascii_lower(a[same]) == ascii_lower(b[same])) ++same;
-  a.remove_prefix(same);
-  b.remove_prefix(same);
-  if (b.empty()) return true;
-  if (a.size() > b.size()) return equals_ignoring_case(a.substr(1), b);
-  if (equals_ignoring_case(a.substr(1), b.substr(1))) return true;
-  return ascii_lower(a[0]) == ascii_lower(b[1]) && ascii_lower(a[1]) == ascii_lower(b[0]) &&
-         equals_ignoring_case(a.substr(2), b.substr(2));
-}
 
 std::string traefik_label_hint(const std::vector<std::string_view>& keys) {
   return "muster ignores Traefik's labels: " + join(keys, ", ", [](std::string_view key) {

@@ -6,10 +6,6 @@
 
 namespace muster::mesos {
 
-/// Returns true if the words differ in at most one insertion, deletion, replacement or swap of
-/// neighbors. Ignores letter case.
-bool is_one_typo_apart(std::string_view a, std::string_view b);
-
 /// Returns a message if a label that muster does not read resembles one that it does, such as
 /// `VPI_0`, and otherwise an empty string. The message never contains the value, which may be a
 /// secret.

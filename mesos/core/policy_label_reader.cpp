@@ -4,13 +4,13 @@
 #include <set>
 #include <utility>
 
+#include "base/nearest.hpp"
 #include "base/policy_labels.hpp"
 #include "base/prefix.hpp"
 #include "base/task_label.hpp"
 #include "base/task_label_networks.hpp"
 #include "base/text.hpp"
 #include "base/utf8.hpp"
-#include "mesos/core/label_hints.hpp"
 #include "mesos/core/single_label.hpp"
 
 namespace muster::mesos {

@@ -61,6 +61,11 @@ class TaskReader {
   /// Visits `list` up to `max` elements that are objects.
   template <class Visit>
   void each(dom::array list, std::string_view what, std::size_t max, Visit visit);
+  /// Passes every label to `read_access`, because a skipped ingress or policy label could lift a
+  /// restriction. If that returns false, `read_other` gets those among the first kMaxLabels.
+  template <class ReadAccess, class ReadOther>
+  void each_label(dom::array labels, std::string_view what, ReadAccess read_access,
+                  ReadOther read_other);
 
   std::string_view id_;
   std::string_view name_;  // empty where it is not told
@@ -80,6 +85,19 @@ void TaskReader::each(dom::array list, std::string_view what, std::size_t max, V
     }
     ++index;
   }
+}
+
+template <class ReadAccess, class ReadOther>
+void TaskReader::each_label(dom::array labels, std::string_view what, ReadAccess read_access,
+                            ReadOther read_other) {
+  bool has_skipped = false;
+  each(labels, what, SIZE_MAX, [&](dom::object label, std::size_t index) {
+    const auto [key, value] = members_of(label, "key", "value");
+    if (read_access(as_text(key), as_text(value))) return;
+    has_skipped = index >= kMaxLabels;
+    if (!has_skipped) read_other(as_text(key), as_text(value));
+  });
+  if (has_skipped) limit(what, kMaxLabels);
 }
 
 void TaskReader::read_discovery(dom::element found, TaskInfo& info) {
@@ -260,10 +278,10 @@ void TaskReader::read_group(dom::object network, Labels& groups, bool is_docker)
   dom::array labels;
   if (!list(network, "labels", labels)) return;
   PolicyLabelReader policy{is_docker};
-  each(labels, "network labels", kMaxLabels, [&](dom::object label, std::size_t) {
-    const auto [key, value] = members_of(label, "key", "value");
-    if (!policy.read(as_text(key), as_text(value))) check_spelling(as_text(key), as_text(value));
-  });
+  each_label(
+      labels, "network labels",
+      [&](std::string_view key, std::string_view value) { return policy.read(key, value); },
+      [&](std::string_view key, std::string_view value) { check_spelling(key, value); });
   policy.add_to(groups, text_member(network, "name"));
 }
 
@@ -363,17 +381,18 @@ void TaskReader::read_labels(dom::element found, TaskInfo& info) {
   PolicyLabelReader policy;
   constexpr std::size_t kMaxTraefikLabels = 12;  // that the hint names
   std::vector<std::string_view> traefik_labels;
-  each(labels, "task labels", kMaxLabels, [&](dom::object label, std::size_t) {
-    const auto [key, value] = members_of(label, "key", "value");
-    const std::string_view raw = as_text(key);
-    if (is_edge_label(raw)) return keep_edge_label(raw, as_text(value), edge_labels);
-    if (raw.starts_with("traefik.") && traefik_labels.size() < kMaxTraefikLabels) {
-      traefik_labels.push_back(raw);
+  const auto read_access = [&](std::string_view key, std::string_view value) {
+    if (!is_edge_label(key)) return policy.read(key, value);
+    keep_edge_label(key, value, edge_labels);
+    return true;
+  };
+  each_label(labels, "task labels", read_access, [&](std::string_view key, std::string_view value) {
+    if (key.starts_with("traefik.") && traefik_labels.size() < kMaxTraefikLabels) {
+      traefik_labels.push_back(key);
     }
-    if (policy.read(raw, as_text(value))) return;
-    TaskLabelError fault = parse_task_label(raw, as_text(value), info);
+    TaskLabelError fault = parse_task_label(key, value, info);
     if (!fault.what.empty()) complain(fault.kind, std::move(fault.what));
-    if (!is_task_label(raw)) check_spelling(raw, as_text(value));
+    if (!is_task_label(key)) check_spelling(key, value);
   });
   if (!traefik_labels.empty() && edge_labels.empty()) {
     complain(kTraefikLabelKind, traefik_label_hint(traefik_labels));

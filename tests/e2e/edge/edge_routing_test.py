@@ -1,23 +1,40 @@
-"""Unreachable instances, the counters of a reused backend, and traces of requests that the ingress rejects."""
+"""Unreachable instances, the counters of a reused backend, label mistakes, nested paths, and traces of rejected requests."""
 
 import time
 
 import pytest
 
-from testkit import MUSTER, line_mentions, run, wait_until
+from testkit import MUSTER, line_mentions, mesos, run, wait_until
 from testkit.ingress import EdgeNode, app_task, request, wait_for_app
 from testkit.skips import require_programs
 
 require_programs("nft")
 
 HAPROXY_SOURCE = "10.77.0.101"
+AUTH = "realm:user:saHW9GdxihkGQ"
+PORTAL_MISTAKES = {
+    "invalid": {"AUTH": AUTH, "BALANCE": "fastest"},
+    "rejected": {"AUTH": AUTH, "BACKEND_SERVER_OPTIONS": "server {serverName} {host_ipv4}:{port} ssl verify required ca-file /etc/haproxy/missing.pem"},
+    "misspelled": {"AUHT": AUTH},
+}
+
+
+def label_tasks():
+    """Returns the apps with label mistakes, and those that share their hosts."""
+    late = app_task("late", 10, AUTH=AUTH)
+    late["labels"]["labels"][-1:-1] = mesos.labels({f"note{number}": "" for number in range(1024)})
+    tasks = [late, app_task("broken", 11, VHOST="site.test", PATH="/broken", BALANCE="fastest"),
+             app_task("v2", 12, VHOST="site.test", PATH="/api/v2")]
+    for number, (name, labels) in enumerate(PORTAL_MISTAKES.items()):
+        tasks += [app_task(name, 20 + number, **labels), app_task(f"{name}-reports", 30 + number, VHOST=f"{name}.test", PATH="/reports")]
+    return tasks
 
 
 @pytest.fixture(scope="module")
 def node():
     with EdgeNode(edge_config='domains = {"reserved.example" = "/shop"}\nempty_app_timeout = "0s"') as node:
         node.stream([app_task("web", 0), app_task("web", 1), app_task("site", 2), app_task("api", 3, VHOST="site.test", PATH="/api"),
-                     app_task("any", 4, VHOST="*", PATH="/any"),
+                     app_task("any", 4, VHOST="*", PATH="/any"), *label_tasks(),
                      app_task("legacy", 5) | {"labels": {"labels": [{"key": "traefik.frontend.rule", "value": "Host:legacy.test"}]}}])
         (node.additions / "defaults.cfg").write_text(f"source {HAPROXY_SOURCE}\n")
         node.start()
@@ -88,8 +105,29 @@ def test_a_new_app_does_not_inherit_the_counters_of_its_backend(node):
     assert app_state(node, "/new")["sessions"] < 20
 
 
+@pytest.mark.parametrize("portal", PORTAL_MISTAKES)
+def test_a_mistake_closes_the_routes_that_need_the_password(node, portal):
+    assert [request(f"{portal}.test", path)[0] for path in ("/", "/reports")] == [503, 503]
+    wait_until(lambda: app_state(node, f"/{portal}-reports")["status"]["state"] == "failed", "the affected app is reported")
+    assert line_mentions(node.muster("edge"), f"/{portal}-reports", f"/{portal} ", "503")
+
+
+def test_a_broken_app_keeps_its_path(node):
+    assert request("site.test", "/broken/x")[0] == 503
+    assert request("site.test") == (200, "2")
+
+
+def test_auth_applies_after_many_other_labels(node):
+    assert request("late.test")[0] == 401
+
+
+def test_the_longer_path_wins(node):
+    assert [request("site.test", path) for path in ("/api/v1", "/api/v2/x")] == [(200, "3"), (200, "12")]
+
+
 @pytest.mark.parametrize("url, words", [("site.test//api/x", ["400"]), ("site.test/50%-off", ["400"]), ("site.test/x/../a", ["400"]),
-                                        ("www.reserved.example/any", ["reserved.example", "/shop"])])
+                                        ("www.reserved.example/any", ["reserved.example", "/shop"]),
+                                        ("site.test/broken", ["/broken", "BALANCE"]), ("invalid.test/reports", ["/invalid ", "503"])])
 def test_a_trace_fails_for_a_rejected_request(node, url, words):
     done = run(MUSTER, "trace", f"http://{url}", "--address", "127.0.0.1:61421")
     assert done.returncode != 0

@@ -41,6 +41,28 @@ TEST_CASE("only edge labels are kept, with uppercase names") {
                        {"HAPROXY_0_PATH", "/a"}});
 }
 
+TEST_CASE("an access label with a typo in its prefix is kept") {
+  for (const char* name : {"HAPROXI_0_AUTH", "ha_proxy_0_auth", "HAPROXY-0-AUTH", "HAPROXY0_AUTH",
+                           "APROXY_0_BACKEND_NETWORK_ALLOWED_ACL"}) {
+    CHECK_MESSAGE(is_edge_label(name), name);
+  }
+  for (const char* name : {"PROXY_AUTH", "HTTP_PROXY_AUTH", "AUTH", "HAPROXI_0_VHOST"}) {
+    CHECK_FALSE_MESSAGE(is_edge_label(name), name);
+  }
+}
+
+TEST_CASE("an app with too many edge labels keeps only those that define its routes") {
+  Labels kept;
+  keep_edge_label("HAPROXY_0_VHOST", "a.org", kept);
+  for (int i = 0; i < 1100; ++i) keep_edge_label("HAPROXY_" + std::to_string(i), "", kept);
+  keep_edge_label("HAPROXY_0_AUTH", "realm:user:hash", kept);
+  keep_edge_label("HAPROXY_GROUP", "external", kept);
+  CHECK(kept.erase(std::string{kTooManyEdgeLabels}) == 1);
+  CHECK(kept == Labels{{"HAPROXY_0_AUTH", ""},
+                       {"HAPROXY_0_VHOST", "a.org"},
+                       {"HAPROXY_GROUP", "external"}});
+}
+
 TEST_CASE("an overlong edge label is marked as truncated, and too many labels become one marker") {
   Labels kept;
   keep_edge_label("HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL", std::string(5000, '1'), kept);

@@ -2,6 +2,8 @@
 
 #include "tests/unit/edge/haproxy.hpp"
 
+#include <algorithm>
+#include <functional>
 #include <string>
 
 #include <doctest/doctest.h>
@@ -54,6 +56,19 @@ std::string path_test(const PlainRule& rule) {
   std::string test = std::string{" { path_beg"} + (rule.any_case ? " -i" : "");
   for (const std::string& path : rule.paths) test += ' ' + path;
   return test + " }";
+}
+
+/// Gives each path a separate rule, and puts longer paths first among rules of equal weight.
+std::vector<PlainRule> longer_paths_first(const std::vector<PlainRule>& rules) {
+  std::vector<PlainRule> out;
+  for (const PlainRule& rule : rules) {
+    if (rule.paths.empty()) out.push_back(rule);
+    for (const std::string& path : rule.paths) out.emplace_back(rule).paths = {path};
+  }
+  std::ranges::stable_sort(out, std::greater{}, [](const PlainRule& rule) {
+    return std::pair{rule.weight, rule.paths.empty() ? std::size_t{1} : rule.paths[0].size()};
+  });
+  return out;
 }
 
 /// Generates rules as marathon-lb does: one for each port that has hosts.
@@ -110,9 +125,9 @@ TEST_CASE("edge in HAProxy: maps send requests where marathon-lb's own rules do"
     Haproxy haproxy;
     put_maps(haproxy, routes);
     haproxy.start(kPreamble + "frontend old\n  mode http\n  bind unix@" + haproxy.path() +
-                  "/old\n" + old_rules(in_order(apps)) + "frontend new\n  mode http\n  bind unix@" +
-                  haproxy.path() + "/new\n" + route_lookup_lines(haproxy.path()) +
-                  route_dispatch_lines() + backends);
+                  "/old\n" + old_rules(longer_paths_first(in_order(apps))) +
+                  "frontend new\n  mode http\n  bind unix@" + haproxy.path() + "/new\n" +
+                  route_lookup_lines(haproxy.path()) + route_dispatch_lines() + backends);
     for (int i = 0; i < 60; ++i) {
       const std::string request =
           "GET " + random.path() + " HTTP/1.1\r\nHost: " + random.host() + "\r\n";

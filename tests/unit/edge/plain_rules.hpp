@@ -2,6 +2,7 @@
 
 // Random apps, and a reference router that follows marathon-lb's documentation: rules are sorted by
 // descending weight, then by app, then by service port, and the first matching rule applies.
+// Unlike marathon-lb, it prefers the longer path among rules of equal weight.
 
 #include <algorithm>
 #include <cctype>
@@ -34,13 +35,18 @@ struct PlainRule {
   bool to_https = false;
   bool auth = false;
 
-  bool matches(const std::string& host, std::string path) const {
+  /// Returns the length of the longest matching path, or 0 if the rule does not match.
+  std::size_t match_length(const std::string& host, std::string path) const {
     const bool any_host = host == "*" && hosts.empty() && !paths.empty();
-    if (!any_host && std::ranges::find(hosts, host) == hosts.end()) return false;
+    if (!any_host && std::ranges::find(hosts, host) == hosts.end()) return 0;
     if (any_case) path = in_lower_case(path);
-    return paths.empty() || std::ranges::any_of(paths, [&](const std::string& prefix) {
-             return path.starts_with(any_case ? in_lower_case(prefix) : prefix);
-           });
+    std::size_t length = paths.empty() ? 1 : 0;
+    for (const std::string& prefix : paths) {
+      if (path.starts_with(any_case ? in_lower_case(prefix) : prefix)) {
+        length = std::max(length, prefix.size());
+      }
+    }
+    return length;
   }
 };
 
@@ -54,22 +60,26 @@ struct RouteMatch {
 /// marathon-lb has no wildcards. Wildcard rules follow the rules for the exact host.
 inline std::optional<RouteMatch> first_match(const std::vector<PlainRule>& rules,
                                              const std::string& host, const std::string& path) {
-  std::optional<RouteMatch> match;
-  bool requires_auth = false;
+  const PlainRule* winner = nullptr;
+  RouteMatch match;
   const std::string wildcard = "*" + host.substr(std::min(host.find('.'), host.size()));
   for (const std::string& name : {host, wildcard, std::string{"*"}}) {
-    if (name == "*" && match) break;  // paths without a host are only a fallback
+    if (name == "*" && winner != nullptr) break;  // paths without a host are only a fallback
+    const bool is_decided = winner != nullptr;
     for (const PlainRule& rule : rules) {
-      if (!rule.matches(name, path)) continue;
-      const AppPort port{rule.app, rule.index};
-      if (!match) {
-        match.emplace().to = port;
-        requires_auth = rule.auth;
+      const std::size_t length = rule.match_length(name, path);
+      if (length == 0) continue;
+      if (winner == nullptr || (!is_decided && rule.weight == winner->weight &&
+                                length > winner->match_length(name, path))) {
+        winner = &rule;
       }
-      match->to_https = match->to_https || rule.to_https;
-      if (!requires_auth && !match->guard && rule.auth) match->guard = port;
+      match.to_https = match.to_https || rule.to_https;
+      if (!match.guard && rule.auth) match.guard = AppPort{rule.app, rule.index};
     }
   }
+  if (winner == nullptr) return std::nullopt;
+  match.to = {winner->app, winner->index};
+  if (winner->auth) match.guard.reset();
   return match;
 }
 

@@ -50,6 +50,30 @@ TEST_CASE("edge routes: each prefix follows the first matching rule") {
   CHECK((routes.paths().empty() && routes.zones().empty() && routes.ports().empty()));
 }
 
+TEST_CASE("edge routes: among equal weights, the longer path wins") {
+  for (const char* shorter : {"/api", "-i /api"}) {
+    for (const char* longer : {"/api/v2", "-i /api/v2"}) {
+      INFO(shorter, " and ", longer);
+      Routes routes;
+      routes.set(rules_of("/v1", {{"HAPROXY_0_VHOST", "a.org"},
+                                  {"HAPROXY_0_PATH", shorter},
+                                  {"HAPROXY_0_PORT", "10001"},
+                                  {"HAPROXY_0_REDIRECT_TO_HTTPS", "true"},
+                                  {"HAPROXY_0_AUTH", "realm:user:saHW9GdxihkGQ"}}));
+      routes.set(at("/v2", "a.org", longer));
+      CHECK((*routes.find("a.org", "/api/v2/x") == Route{{"/v2", 0}, true, AppPort{"/v1", 0}, {}}));
+      CHECK(routes.find("a.org", "/api/v1")->to.app == "/v1");
+      CHECK(routes.shadowed().empty());
+      routes.set(at("/v2", "a.org", longer, "-1"));
+      CHECK(routes.find("a.org", "/api/v2/x")->to.app == "/v1");
+      routes.set(rules_of("/v2", {{"HAPROXY_0_VHOST", "a.org"},
+                                  {"HAPROXY_0_PATH", longer},
+                                  {"HAPROXY_0_CANARY_PERCENT", "5"}}));
+      CHECK(routes.find("a.org", "/api/v2/x")->to.app == "/v1");
+    }
+  }
+}
+
 TEST_CASE("edge routes: paths of any letter case have zones") {
   Routes routes;
   routes.set(at("/web", "a.org"));

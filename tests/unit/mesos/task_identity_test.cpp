@@ -128,6 +128,28 @@ TEST_CASE("the policy labels of a task are kept, however their keys are spelled"
             .ends_with("…"));
 }
 
+TEST_CASE("ingress and policy labels are read after any number of other labels") {
+  std::string filler;
+  for (int i = 0; i < 1024; ++i)
+    filler += R"({"key":"note)" + std::to_string(i) + R"(","value":""},)";
+  const std::string group = R"({"key":"MUSTER_GROUP","value":"db"})";
+  const std::string network =
+      R"({"name":"dcos","ip_addresses":[{"ip_address":"9.0.1.5"}],"labels":[)" + filler + group +
+      "]}";
+  const std::string labels =
+      filler + group + R"(,{"key":"HAPROXY_0_AUTH","value":"a:b:c"},)" +
+      R"({"key":"MUSTER_ALLOW","value":"web"},{"key":"MUSTER_SINGLE","value":"true"})";
+  const auto snapshot = parse_state(state_v0(task_v0({.networks = network, .labels = labels})));
+  REQUIRE(snapshot.has_value());
+  const Task& task = snapshot->observation.tasks.at(0);
+  CHECK(*task.edge_labels == Labels{{"HAPROXY_0_AUTH", "a:b:c"},
+                                    {"MUSTER_ALLOW/", "web"},
+                                    {"MUSTER_ALLOW/dcos", ""},
+                                    {"MUSTER_GROUP/", "db"},
+                                    {"MUSTER_GROUP/dcos", "db"}});
+  CHECK_FALSE(task.single);  // the limit still applies to other labels
+}
+
 TEST_CASE(
     "an unmapped host port of a container is reported, unless a label names the container port") {
   const auto compose_task = [](std::string_view label) {
