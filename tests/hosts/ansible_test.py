@@ -259,7 +259,7 @@ def test_upgrade_from_the_last_release(fleet):
 
 def test_upgrade_stops_at_a_configuration_that_only_the_old_version_accepts(fleet):
     """The token would travel in clear text although a CA bundle is set."""
-    host, program = fleet.hosts[0], require_release("0.9.0") / "muster"
+    host, program = fleet.hosts[0], require_release() / "muster"
     shutil.copy(fleet.build_package("0.9.0", program), host.root / "root/old.deb")
     marathon = {"urls": [f"http://{GATEWAY}:9"], "token_file": PASSWORD_FILE, "ca_file": "/etc/muster/ca.pem"}
     host.write(marathon["ca_file"], self_signed("marathon.example").certificate, mode="644")

@@ -249,7 +249,7 @@ def test_upgrade_fails_without_stopping_a_daemon_whose_configuration_is_rejected
 
 def test_upgrade_stops_if_the_old_version_would_send_a_secret_in_clear_text(host):
     host.install_muster()
-    shutil.copyfile(require_release("0.9.0") / "muster", host.root / "usr/bin/muster")
+    shutil.copyfile(require_release() / "muster", host.root / "usr/bin/muster")
     host.write("/etc/muster/token", "secret\n", mode="640", group="muster")
     host.write("/etc/muster/conf.d/token.toml", 'mesos.token_file = "/etc/muster/token"\n')
     host.write("/etc/muster/ca.pem", self_signed("master.example").certificate, mode="644")

@@ -89,7 +89,7 @@ def test_failing_task_gets_no_connection_while_another_one_works(directory):
 
 @pytest.mark.parametrize("needs_password", [False, True], ids=["open", "password"])
 def test_upgrade_and_rollback_fail_no_request(directory, needs_password):
-    old = require_release("0.9.0") / "muster"
+    old = require_release() / "muster"
     selector = directory / "muster"
     selector.write_text(f'#!/bin/sh\necho $$ >/run/muster-dev/daemon.pid\n[ -e {directory}/$(hostname).new ] || exec {old} "$@"\nexec {MUSTER} "$@"\n')
     selector.chmod(0o755)

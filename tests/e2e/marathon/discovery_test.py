@@ -201,7 +201,7 @@ def test_last_release_keeps_no_app_of_a_departed_publisher(stack, directory, mas
     nodes = Nodes(directory, stack)
     nodes.start(1, master, [])
     wait_for_health(RESULTS, nodes.daemons[1])
-    nodes.start(2, master, [1], program=require_release("0.9.0") / "muster")
+    nodes.start(2, master, [1], program=require_release() / "muster")
     wait_for_health(RESULTS, nodes.daemons[2])
     wait_until(lambda: idle_app_status() == 200)
     if crashes:
