@@ -222,9 +222,10 @@ TEST_CASE("who was elected before anybody was heard listens anew when a master a
   CHECK_FALSE(late.may_take_term(kStart + 20s));
   CHECK(late.decide({}, true, kStart + 20s) == Role::follower);
   REQUIRE(late.next_deadline());
-  CHECK(*late.next_deadline() > kStart + 20s + Election::kKnock);
-  CHECK(late.decide({}, true, *late.next_deadline()) == Role::publisher);
-  CHECK(late.may_take_term(*late.next_deadline()));
+  const TimePoint deadline = *late.next_deadline();
+  CHECK(deadline > kStart + 20s + Election::kKnock);
+  CHECK(late.decide({}, true, deadline) == Role::publisher);
+  CHECK(late.may_take_term(deadline));
 
   Member other;
   other.id = NodeId{"b"};
