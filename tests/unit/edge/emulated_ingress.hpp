@@ -73,6 +73,7 @@ class EmulatedIngress {
 
   /// Excludes the sections with kRejectedTemplate, as the validation before a reload does.
   void validate() {
+    reconcile();
     std::map<AppPort, ExcludedPort> rejected;
     for (const ConfigFragment& part : proxy.config_fragments(apps)) {
       if (part.text.contains("missing.pem")) rejected[part.port] = {part.backend, "no such file"};

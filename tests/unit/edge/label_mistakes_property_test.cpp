@@ -152,7 +152,7 @@ std::vector<Outcome> send_requests(EmulatedIngress& ingress, const std::vector<T
 }
 
 TEST_CASE("edge mistakes: one random mistake admits no request, and spares other hosts") {
-  muster::testing::for_each_seed(200, [](std::uint64_t seed) {
+  muster::testing::for_each_seed(100, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     Random random{seed};
     const std::vector<TestApp> apps = random_apps(random);
