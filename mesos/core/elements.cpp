@@ -1,9 +1,9 @@
 #include "mesos/core/elements.hpp"
 
+#include <format>
 #include <simdjson.h>
 
 #include "base/json/reader.hpp"
-#include "base/json_text.hpp"
 #include "base/redact.hpp"
 #include "base/utf8.hpp"
 #include "mesos/core/json_members.hpp"
@@ -19,9 +19,7 @@ namespace {
 std::string publishable_message(std::string_view message) {
   constexpr std::size_t kMaxBytes = 200;
   if (message.empty()) return {};
-  std::string quoted;
-  append_json_string(quoted, redact_message(message));
-  return elide_middle(quoted, kMaxBytes);
+  return elide_middle(std::format("{:?}", redact_message(message)), kMaxBytes);
 }
 
 }  // namespace

@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <array>
+#include <format>
 #include <random>
 #include <string>
 
 #include <doctest/doctest.h>
 
-#include "base/json_text.hpp"
 #include "tests/support/seeds.hpp"
 
 namespace muster {
@@ -19,8 +19,7 @@ struct Redaction {
 };
 
 std::string as_json(std::string_view text, bool escapes_slashes) {
-  std::string json;
-  append_json_string(json, text);
+  std::string json = std::format("{:?}", text);  // the same as JSON for the generated characters
   for (std::size_t at = 0; escapes_slashes && (at = json.find('/', at)) != std::string::npos;
        at += 2) {
     json.insert(at, "\\");
