@@ -2,7 +2,7 @@
 
 import json
 
-from testkit import MUSTER, mentions, mesos, run
+from testkit import MUSTER, mesos, run
 from testkit.daemon import Daemon
 from testkit.mesos_stream import StreamingMaster, task, value
 
@@ -35,4 +35,4 @@ def test_api_and_commands_show_the_cause_but_no_secret(namespaces, directory):
         apps = json.dumps(daemon.get("/v1/apps"))
         for output in (apps, run(MUSTER, "apps").stdout, run(MUSTER, "debug", "--output", "-", check=True).stdout, daemon.log()):
             assert "s3cr3t" not in output
-        assert mentions(apps, *REMAINS)
+        assert [text for text in REMAINS if text not in apps] == []

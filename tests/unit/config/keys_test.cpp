@@ -63,7 +63,7 @@ const std::vector<Key>& keys() {
       {"mesos.agent_ca_file", FIELD(mesos.agent_access.ca_file), "/f", agent},
       {"mesos.agent_cert_file", FIELD(mesos.agent_access.cert_file), "/other", agent},
       {"mesos.agent_key_file", FIELD(mesos.agent_access.key_file), "/other", agent},
-      {"marathon.urls", FIELD(marathon.urls), "http://b:8080", marathon},
+      {"marathon.urls", FIELD(marathon.urls), "https://b:8080", marathon},
       {"marathon.username", FIELD(marathon.access.basic_user), "other", marathon},
       {"marathon.password_file", FIELD(marathon.access.secret_file), "/other", marathon},
       {"marathon.token_file", FIELD(marathon.access.token_file), "/f", marathon},
