@@ -236,7 +236,7 @@ def test_misspelled_task_label_closes_the_container_and_is_reported(site):
     wait_until(lambda: mentions(problems(site.node), "closed", "MUSTER_GRP"), "the label is reported", interval=0.25)
 
 
-def test_last_release_takes_over_the_files_and_rules():
+def test_rollback_and_upgrade_take_over_the_files_and_rules():
     release = require_release()
     require_ipv6()
     with PolicyOverlay(1, CONFIG) as overlay:
@@ -253,4 +253,6 @@ def test_last_release_takes_over_the_files_and_rules():
         wait_for_verdict(client, held, ALLOWED)
         wait_until(lambda: "policy_auto" not in node_file(node) and "muster_policy" not in node.ruleset(), "the former default applies")
         assert node_file(node)["networks"][0]["subnets"] == ["9.0.1.0/24"]
+        overlay.restart(node)
+        wait_until(lambda: node_file(node).get("policy_mode") == "enforce", "after an upgrade, the labels in the saved state turn policy on")
         client.call("DEL")
