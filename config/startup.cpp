@@ -168,6 +168,7 @@ lb::BalancerOptions balancer_options(const Config& config) {
   lb::BalancerOptions options = config.lb;
   options.node_v4 = config.node.v4;
   options.node_v6 = config.node.v6;
+  options.node_addresses = config.node.addresses();
   options.needed = needed_addresses(config);
   return options;
 }

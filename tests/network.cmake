@@ -35,6 +35,7 @@ muster_pytest("direct return: the commands show the mode and name each fault" e2
 muster_pytest("network: outside clients lose only their connections to a dead node" e2e/routing/task_node_failure_test.py
   LABELS extended TIMEOUT 600)
 muster_pytest("network: outside clients reach announced VIPs" e2e/routing/lb_outside_test.py TIMEOUT 500)
+muster_pytest("network: lb.forward_accept opens no VIP to other hosts" e2e/routing/other_hosts_test.py TIMEOUT 400)
 muster_pytest("network: moved connections of outside clients are reset" e2e/routing/masquerading_test.py LABELS extended TIMEOUT 500)
 muster_pytest("network: keepalived moves the next hop of the VIPs only when needed" e2e/routing/floating_address_test.py
   SELECT vips LABELS extended TIMEOUT 600)

@@ -54,11 +54,14 @@ struct Accepted {
   friend auto operator<=>(const Accepted&, const Accepted&) = default;
 };
 
-/// The connections to masquerade for `lb.outside`.
+/// The connections to masquerade for `lb.outside`, and the VIPs that are closed to other hosts.
 struct OutsideClients {
   std::vector<Prefix> clients = {};
   std::vector<Prefix> vips = {};
   std::vector<Prefix> containers = {};  // keep their addresses, even within `clients`
+  /// The VIPs that muster's accept rules open. Of the other hosts, only `clients` may use them.
+  std::vector<Accepted> restricted = {};
+  std::vector<IpAddress> node = {};  // other hosts connect through these addresses' interfaces
   friend bool operator==(const OutsideClients&, const OutsideClients&) = default;
 };
 

@@ -26,6 +26,8 @@ void ForwardRules::reconcile(bool force) {
   if (shared.options.forward_accept) {
     acceptance =
         forward::accept(shared.range_v4, shared.range_v6, context_.host.programmer().applied());
+    acceptance.outside.restricted = acceptance.all;
+    acceptance.outside.node = shared.options.node_addresses;
   }
   acceptance.translated = context_.capabilities.driver != "ipvs";
   if (shared.options.forward_accept) {
@@ -33,7 +35,8 @@ void ForwardRules::reconcile(bool force) {
     if (shared.options.direct_return) forward::accept_return_tunnel(acceptance);
   }
   if (!shared.options.outside.empty()) {
-    acceptance.outside = {shared.options.outside, {}, shared.options.overlay.ranges};
+    acceptance.outside.clients = shared.options.outside;
+    acceptance.outside.containers = shared.options.overlay.ranges;
     for (const auto& range : {shared.range_v4, shared.range_v6}) {
       if (range) acceptance.outside.vips.push_back(*range);
     }
@@ -73,7 +76,7 @@ void ForwardRules::on_reconciled(const Result<ForwardOutcome>& outcome) {
   outside_error_ = outcome->outside_error ? outcome->outside_error.message() : "";
   if (outcome->outside_error) {
     shared.metrics.error("forward");
-    shared.log.warn("lb: cannot apply the nftables rules for lb.outside: " + outside_error_);
+    shared.log.warn("lb: cannot apply the nftables rules for outside clients: " + outside_error_);
   }
   for (const std::string& refused : outcome->refused) {
     shared.metrics.error("forward");

@@ -3,15 +3,18 @@
 #include <algorithm>
 #include <array>
 #include <netinet/in.h>  // must precede the kernel's headers
+#include <spdlog/spdlog.h>
 #include <string>
 #include <vector>
 
 #include <linux/netfilter.h>
 #include <linux/rtnetlink.h>
 
+#include "base/io/nft/match_writer.hpp"
 #include "base/io/nft/owned_table.hpp"
-#include "base/io/nft/table_writer.hpp"
 #include "base/io/nft/tables.hpp"
+#include "base/text.hpp"
+#include "lb/io/firewall/uplinks.hpp"
 #include "lb/io/kernel/unanswered.hpp"
 
 namespace muster::lb {
@@ -29,18 +32,63 @@ std::vector<Prefix> ranges_in_family(std::vector<Prefix> ranges, Family family) 
   return ranges;
 }
 
-class OutsideTable : private nftables::TableWriter {
+forward::OutsideClients clients_in_family(const forward::OutsideClients& outside, Family family) {
+  forward::OutsideClients own{ranges_in_family(outside.clients, family),
+                              ranges_in_family(outside.vips, family),
+                              ranges_in_family(outside.containers, family), outside.restricted};
+  std::erase_if(own.restricted, [family](const forward::Accepted& vip) {
+    return vip.to.address.family() != family;
+  });
+  return own;
+}
+
+class OutsideTable : private nftables::MatchWriter {
  public:
   OutsideTable(netlink::Writer& out, netlink::Socket& socket, std::string_view name, Family family)
-      : TableWriter{out, socket, name, family} {}
+      : MatchWriter{out, socket, name, family} {}
 
-  void write(const forward::OutsideClients& outside) {
+  void write(const forward::OutsideClients& outside, const std::vector<std::string>& uplinks) {
     table("muster, outside clients of VIPs");
+    hook("prerouting", NF_INET_PRE_ROUTING, "filter", kMidStreamPriority);
+    if (!outside.restricted.empty()) other_hosts_chain(outside, uplinks);
+    if (outside.clients.empty()) return;
     masquerade_chains(outside);
     mid_stream_chains(outside);
   }
 
  private:
+  /// Matches only TCP and UDP, so that a router's ICMP errors reach their connections.
+  void other_hosts_chain(const forward::OutsideClients& outside,
+                         const std::vector<std::string>& uplinks) {
+    constexpr const char* kOtherHosts = "other_hosts";
+    chain(kOtherHosts);
+    for (const Prefix& range : outside.clients) {
+      rule(kOtherHosts, [&] {
+        match_source(range);
+        end(NFT_RETURN);
+      });
+    }
+    for (const forward::Accepted& vip : outside.restricted) {
+      for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
+        if (vip.service && vip.service->first != protocol) continue;
+        rule(kOtherHosts, [&] {
+          match_range(vip.to);
+          match_protocol(protocol);
+          if (vip.service) match_destination_port(vip.service->second);
+          expression("counter", [] {});
+          end(NF_DROP);
+        });
+      }
+    }
+    for (const std::string& uplink : uplinks) {
+      rule("prerouting", [&] {
+        match_new();
+        match_name(NFT_META_IIFNAME, uplink);
+        jump(NFT_JUMP, kOtherHosts);
+      });
+    }
+  }
+
   void masquerade_chains(const forward::OutsideClients& outside) {
     constexpr const char* kClients = "clients";
     clients_chain(kClients, outside, [this] { masquerade(); });
@@ -48,7 +96,7 @@ class OutsideTable : private nftables::TableWriter {
     for (const Prefix& range : outside.vips) {
       rule("postrouting", [&] {
         original(v4_ ? NFT_CT_DST_IP : NFT_CT_DST_IP6, nftables::kReg);
-        match_loaded(range);
+        match_loaded_address(range);
         jump(NFT_GOTO, kClients);
       });
     }
@@ -60,7 +108,6 @@ class OutsideTable : private nftables::TableWriter {
   void mid_stream_chains(const forward::OutsideClients& outside) {
     constexpr const char* kMidStream = "mid_stream";
     clients_chain(kMidStream, outside, [this] { set_conntrack_mark(kMidStreamMark); });
-    hook("prerouting", NF_INET_PRE_ROUTING, "filter", kMidStreamPriority);
     for (const Prefix& range : outside.vips) {
       rule("prerouting", [&] {
         match_range(range);
@@ -83,15 +130,13 @@ class OutsideTable : private nftables::TableWriter {
     });
     for (const Prefix& range : outside.containers) {
       rule(name, [&] {
-        load_source(nftables::kReg);
-        match_loaded(range);
+        match_source(range);
         end(NF_ACCEPT);
       });
     }
     for (const Prefix& range : outside.clients) {
       rule(name, [&] {
-        load_source(nftables::kReg);
-        match_loaded(range);
+        match_source(range);
         action();
       });
     }
@@ -119,13 +164,11 @@ class OutsideTable : private nftables::TableWriter {
     });
   }
 
-  void match_loaded(const Prefix& range) {
-    std::vector<std::uint8_t> bits(address_size());
-    for (std::size_t bit = 0; bit < range.length; ++bit) {
-      bits[bit / 8] = static_cast<std::uint8_t>(bits[bit / 8] | (0x80U >> (bit % 8)));
-    }
-    mask(bits);
-    compare(NFT_CMP_EQ, range.address.octets());
+  void match_destination_port(Port port) {
+    const std::uint16_t number = port.number();
+    payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, nftables::kReg);
+    compare(NFT_CMP_EQ,
+            std::array{static_cast<std::uint8_t>(number >> 8U), static_cast<std::uint8_t>(number)});
   }
 
   /// fib saddr type local
@@ -147,17 +190,26 @@ Result<std::size_t> reconcile_outside_clients(std::string_view table,
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (outside.clients.empty() && (!socket || !nftables::is_there(*socket))) return std::size_t{0};
   if (!socket) return socket.error();
-  return nftables::reconcile_tables(*socket, [&](Family family) {
-    const forward::OutsideClients own{ranges_in_family(outside.clients, family),
-                                      ranges_in_family(outside.vips, family),
-                                      ranges_in_family(outside.containers, family)};
+  std::vector<std::string> uplinks;
+  if (!outside.restricted.empty()) {
+    auto found = find_uplink_names(outside.node);
+    if (!found) return found.error();
+    uplinks = *std::move(found);
+  }
+  const auto changed = nftables::reconcile_tables(*socket, [&](Family family) {
+    const forward::OutsideClients own = clients_in_family(outside, family);
     nftables::TableSpec spec{std::string{table} + "_outside", family};
-    if (own.clients.empty()) return spec;
-    spec.structure = [&socket, name = spec.name, family, own](netlink::Writer& out) {
-      OutsideTable{out, *socket, name, family}.write(own);
+    if (own.clients.empty() && (own.restricted.empty() || uplinks.empty())) return spec;
+    spec.structure = [&socket, &uplinks, name = spec.name, family, own](netlink::Writer& out) {
+      OutsideTable{out, *socket, name, family}.write(own, uplinks);
     };
     return spec;
   });
+  if (changed && *changed > 0 && !uplinks.empty()) {
+    spdlog::info("lb: dropping connections to VIPs that arrive on {}, except from lb.outside",
+                 join(uplinks));
+  }
+  return changed;
 }
 
 }  // namespace muster::lb

@@ -13,7 +13,10 @@ namespace muster::lb {
 /// translated the connection. The rules match the connection's original destination, so they work
 /// with every driver. The tables also set kMidStreamMark.
 ///
-/// Removes the tables if there are no clients. Returns the number of tables changed. Blocks on the
+/// They also drop other hosts' new connections to the restricted VIPs, because the rules of
+/// `lb.forward_accept` keep the host's firewall from doing so.
+///
+/// Removes the tables if they have no rules. Returns the number of tables changed. Blocks on the
 /// kernel; errors are the kernel's.
 Result<std::size_t> reconcile_outside_clients(std::string_view table,
                                               const forward::OutsideClients& outside);
