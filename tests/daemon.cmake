@@ -11,7 +11,7 @@ muster_test(daemon_test LABEL unit
   SOURCES unit/daemon/address_policy_test.cpp unit/daemon/agent_address_test.cpp unit/daemon/changes_test.cpp
     unit/daemon/control_test.cpp
     unit/daemon/identity_test.cpp unit/daemon/zone_cache_test.cpp unit/daemon/name_queue_test.cpp
-    unit/daemon/publishers_test.cpp
+    unit/daemon/publishers_test.cpp unit/daemon/removed_task_file_test.cpp
     unit/daemon/saver_test.cpp unit/daemon/log_sink_test.cpp
     unit/daemon/health_test.cpp unit/daemon/policy_test.cpp unit/daemon/self_test_results_test.cpp
     unit/daemon/policy_history_test.cpp unit/daemon/policy_mistakes_test.cpp unit/daemon/task_policy_test.cpp unit/daemon/gossip_wait_test.cpp

@@ -38,9 +38,12 @@ class Service:
         self.announce(task)
         return task
 
-    def announce(self, task):
+    def report(self, task):
         port = mesos.port(80, *(f"[{vip}]:80" if ":" in vip else f"{vip}:80" for vip in self.vips))
         self.scene.announce(task, discovery={"visibility": "FRAMEWORK", "name": self.name, "ports": {"ports": [port]}}, **self.fields)
+
+    def announce(self, task):
+        self.report(task)
         wait_until(lambda: self.is_listed(task) and self.vips_work(), f"the VIPs of {self.name} work")
 
     def vips_work(self):
@@ -291,6 +294,43 @@ def test_muster_single_task_that_the_master_only_omits_keeps_its_connections(sce
     witness.end()
     witness.wait_for_resets()
     assert omitted.broken() == []
+
+
+def is_saved(scene, file_name, service):
+    path = scene.node.directory / file_name
+    return path.exists() and service.task.task_id.encode() in path.read_bytes()
+
+
+def test_clients_of_an_unreachable_muster_single_task_are_reset_after_a_crash(scene):
+    """The old tasks keep running, as if only their Mesos agent had died."""
+    filler = scene.attach(scene.nodes[1], "filler")  # its many backends keep hold-down from delaying the removals
+    scene.announce(filler, discovery={"visibility": "FRAMEWORK", "ports": {"ports": [mesos.port(80, *(f"/filler:{port}" for port in range(1, 200)))]}})
+    services = later, meanwhile, alone, returned, reused, unnoticed = [
+        Service(scene, f"db-{name}", ["host"], **SINGLE) for name in ("later", "meanwhile", "alone", "returned", "reused", "unnoticed")]
+    successors = {service: scene.attach(scene.nodes[1], service.name, "server", "client, @nodes") for service in (meanwhile, reused, unnoticed)}
+    time.sleep(2)  # the daemon refreshes its list of labeled tasks every second
+    for service in services[:-1]:
+        scene.master.end_task(service.task.task_id, "TASK_UNREACHABLE")
+    wait_until(lambda: not any(service.is_listed(service.task) for service in services[:-1]), "the tasks leave the view")
+    wait_until(lambda: all(is_saved(scene, "removed-tasks", service) for service in services[:-1]) and is_saved(scene, "state", unnoticed),
+               "the daemon has saved the tasks")
+    scene.node.kill()
+
+    scene.master.end_task(unnoticed.task.task_id, "TASK_UNREACHABLE")
+    returned.report(returned.task)
+    reused.task.task_id = "heir.1"  # another app gets the address and port
+    scene.announce(reused.task, "/heir:80")
+    for service, successor in successors.items():
+        service.report(successor)
+    scene.restart(scene.node, scene.program)
+    meanwhile.wait_for_resets()
+    unnoticed.wait_for_resets()
+    assert later.broken() == []
+    later.launch()
+    later.wait_for_resets()
+    assert wait_until(later.reports)
+    assert [service.broken() for service in (alone, returned, reused)] == [[], [], []]
+    scene.master.end_task(filler.task_id)
 
 
 def test_client_can_reconnect_from_the_same_port(scene):
