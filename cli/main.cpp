@@ -37,7 +37,7 @@
 #include "config/config.hpp"
 #include "config/own_address.hpp"
 #include "config/startup.hpp"
-#include "dns/io/bypass_table.hpp"
+#include "dns/io/fallback_table.hpp"
 #include "host/namespace_directories.hpp"
 #include "host/only_one.hpp"
 #include "lb/io/balancer.hpp"
@@ -80,7 +80,7 @@ cli::SetupResult cleanup(const std::string& config_file, const std::vector<std::
   const auto relay = lb::relay::remove_from_kernel();
   if (!relay) return cli::complain("cannot remove direct return: " + relay.error().message());
   removed->insert(removed->end(), relay->begin(), relay->end());
-  const auto dns_table = dns::remove_bypass_tables();
+  const auto dns_table = dns::remove_dns_tables();
   if (!dns_table) {
     return cli::complain("cannot remove the nftables table muster_dns: " +
                          dns_table.error().message());

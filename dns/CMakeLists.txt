@@ -16,8 +16,8 @@ muster_library(dns::core
   DEPENDS muster::base Boost::json PkgConfig::SODIUM)
 
 muster_library(dns::io
-  HEADERS io/bypass_table.hpp io/client.hpp io/counters.hpp io/notifier.hpp io/relay.hpp io/server.hpp io/sockets.hpp
+  HEADERS io/bypass_table.hpp io/client.hpp io/counters.hpp io/fallback_table.hpp io/notifier.hpp io/relay.hpp io/server.hpp io/sockets.hpp
     io/tcp_connections.hpp io/tls_session.hpp io/tls_upstream.hpp io/udp_socket.hpp io/upstream_monitor.hpp io/worker.hpp io/zone_builder.hpp
-  SOURCES io/bypass_table.cpp io/client.cpp io/counters.cpp io/notifier.cpp io/relay.cpp io/server.cpp io/sockets.cpp
+  SOURCES io/bypass_table.cpp io/client.cpp io/counters.cpp io/fallback_table.cpp io/notifier.cpp io/relay.cpp io/server.cpp io/sockets.cpp
     io/tcp_connections.cpp io/tls_session.cpp io/tls_upstream.cpp io/udp_socket.cpp io/upstream_monitor.cpp io/worker.cpp io/zone_builder.cpp
   DEPENDS muster::dns::core muster::base::http muster::base::io muster::base::netlink muster::metrics::instruments OpenSSL::SSL)

@@ -81,6 +81,10 @@ void notify(std::string_view state, std::span<const int> descriptors) {
   close(fd);
 }
 
+bool has_service_manager() {
+  return std::getenv("NOTIFY_SOCKET") != nullptr;
+}
+
 void keep_sockets(std::span<const int> sockets) {
   while (!sockets.empty()) {
     const std::size_t count = std::min(sockets.size(), kMaxDescriptors);

@@ -16,6 +16,9 @@ namespace muster::host {
 /// `descriptors`, at most 253 (SCM_MAX_FD).
 void notify(std::string_view state, std::span<const int> descriptors = {});
 
+/// Returns true if a service manager receives the messages of notify().
+bool has_service_manager();
+
 /// Has the service manager keep copies of these sockets until the next run: who asks while nobody
 /// answers then waits for the next run instead of being refused, and sent to another server that
 /// does not know the name. Takes FileDescriptorStoreMax= in the unit (systemd.service(5)).

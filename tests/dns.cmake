@@ -29,6 +29,7 @@ muster_pytest("dns: delv validates forwarded and cached responses" e2e/dns/dnsse
 muster_pytest("dns: status reports missing, failing and looping upstreams" e2e/dns/dns_upstream_status_test.py)
 muster_pytest("dns: one client's load is visible, and fails no other client" e2e/dns/dns_overload_test.py SELECT "not slow")
 muster_pytest("dns: a TLS connection with many ignored queries is replaced" e2e/dns/dns_overload_test.py SELECT slow LABELS long)
+muster_pytest("dns: musl resolves cluster names despite the fallback servers" e2e/dns/dns_musl_test.py)
 muster_pytest("dns: loopback queries can bypass conntrack" e2e/dns/dns_conntrack_test.py)
 
 # For bench/run dns. The tests with real clients also use the server.

@@ -24,7 +24,7 @@ muster_pytest("kernels: the interface for systemd-resolved on this machine's ker
 
 # In CI. Linux 5.10 has the most features as modules.
 muster_vm_test("every feature carries traffic, and missing features are named" debian11 vm
-  "${pytest} vm/missing_features_test.py e2e/daemon/every_feature_test.py e2e/policy/policy_test.py::test_container_on_dockers_bridge_keeps_its_rules_while_its_link_exists && ${scenarios} '-tc=*follow*Docker*,refused*connections*are*counted*,*used*VIPs*,conntrack*is*listed*,*lost*notification*,least_connections:*new*,least_connections:*the*rules*'")
+  "${pytest} vm/missing_features_test.py e2e/daemon/every_feature_test.py e2e/dns/dns_musl_test.py::test_fallback_serves_as_soon_as_the_daemon_has_crashed e2e/policy/policy_test.py::test_container_on_dockers_bridge_keeps_its_rules_while_its_link_exists && ${scenarios} '-tc=*follow*Docker*,refused*connections*are*counted*,*used*VIPs*,conntrack*is*listed*,*lost*notification*,least_connections:*new*,least_connections:*the*rules*'")
 foreach(kernel debian12 debian13)
   muster_vm_test("every feature carries traffic" ${kernel} vm "${pytest} e2e/daemon/every_feature_test.py")
 endforeach()
@@ -41,7 +41,7 @@ endif()
 # In the stage kernels. The excluded scenarios measure speed, which emulation distorts.
 set(all_scenarios "-tce=*ten*thousand*,fifty*namespaces*")
 set(without_bpf "${all_scenarios},on*bpf*,bpf*and*nft*")
-set(tests_with_a_driver "e2e/daemon/every_feature_test.py e2e/routing/lb_outside_test.py e2e/routing/masquerading_test.py e2e/policy/policy_example_test.py")
+set(tests_with_a_driver "e2e/daemon/every_feature_test.py e2e/routing/lb_outside_test.py e2e/routing/masquerading_test.py e2e/routing/other_hosts_test.py e2e/policy/policy_example_test.py")
 set(network_tests network/cni network/cni_spec network/container_dns network/network network/network_adopt network/network_changes
   network/network_firewall network/network_guard network/network_health network/network_running network/own_address network/saved_ruleset
   policy/policy policy/policy_model routing/bgp_vips routing/network_bgp routing/network_direct)
@@ -69,6 +69,7 @@ foreach(kernel ${kernels})
   list(JOIN files " " files)
   muster_vm_test("loopback DNS with a full conntrack table" ${kernel} "vm;long"
     "echo 256 >/proc/sys/net/netfilter/nf_conntrack_max && ${pytest} e2e/dns/dns_conntrack_test.py")
+  muster_vm_test("musl's parallel queries are dropped" ${kernel} "vm;long" "${pytest} e2e/dns/dns_musl_test.py")
   muster_vm_test("the interface for systemd-resolved" ${kernel} "vm;long" "${pytest} e2e/dns/resolved_interface_test.py")
   muster_vm_test("damaged kernel objects are repaired" ${kernel} "vm;long"
     "MUSTER_DAMAGES=12 ${pytest} -k 'own_objects or edited or notrack_in_output or drop_in_forward or unreachable_backends' e2e/daemon/damage_test.py")

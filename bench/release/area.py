@@ -14,7 +14,7 @@ from typing import Any
 
 import verdict
 from one_daemon import MISSING_RELEASE, RELEASE_BASELINE, RELEASE_TOLERANCE, released_program
-from release import workloads
+from release import lookups, workloads
 
 Row: Any = None  # set by bench/run
 
@@ -38,6 +38,9 @@ def traffic_figures(path: str) -> dict[str, tuple[str, str]]:
 
 COMPARISONS = [
     Comparison("daemon", workloads.busy_daemon, 15, {"dns": ("CPU per DNS query", "µs"), "update": ("CPU per task update", "µs")}),
+    Comparison("getaddrinfo", lookups.getaddrinfo, 20,
+               {library: (f"getaddrinfo() with {library} and fallback servers", "µs") for library in lookups.COMPILERS},
+               limits=dict.fromkeys(lookups.COMPILERS, 1.05)),
     Comparison("start", workloads.large_start, 1, {"cpu": ("startup CPU, 100,000 tasks", "s"),
                                                   "dns": ("first DNS response from saved state, 100,000 tasks", "ms")}),
     Comparison("ingress", workloads.ingress_changes, 5, {"change": ("CPU per instance change", "µs")}),

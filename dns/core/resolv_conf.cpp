@@ -20,4 +20,16 @@ std::vector<Upstream> parse_resolv_conf(std::string_view text, const std::vector
   return out;
 }
 
+FallbackSetup find_fallbacks(const std::vector<Upstream>& servers,
+                             const std::vector<Endpoint>& listen) {
+  FallbackSetup setup;
+  for (const Upstream& server : servers) {
+    const bool is_own = std::ranges::any_of(
+        listen, [&server](const Endpoint& at) { return reaches(server.endpoint, at); });
+    if (!is_own && setup.own.empty()) break;
+    (is_own ? setup.own : setup.fallbacks).insert(server.endpoint.address);
+  }
+  return setup.empty() ? FallbackSetup{} : setup;
+}
+
 }  // namespace muster::dns

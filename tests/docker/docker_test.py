@@ -381,7 +381,7 @@ def test_every_name_server_of_a_container_knows_the_cluster(site, compiler, opti
     require_programs(compiler[0])
     engine = site.engines[0]
     client = engine.node.directory / "lookups"
-    run(*compiler, "-o", client, SOURCE / "tests/docker/lookups.c", check=True)
+    run(*compiler, "-o", client, SOURCE / "tests/fixtures/lookups.c", check=True)
     wait_until(lambda: site.containers["web2"].fetch("web2.marathon.l4lb.thisdcos.directory") == "web2", "the name exists")
     with site.overlay.switch.open_socket(socket.SOCK_DGRAM) as upstream, concurrent.futures.ThreadPoolExecutor() as pool:
         upstream.bind((UPSTREAM, 53))

@@ -65,7 +65,7 @@ Result<std::map<TableKey, Chains>> read_chains(netlink::Socket& socket) {
     const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
     const std::string table{netlink::find(attributes, NFTA_CHAIN_TABLE).text()};
     const bool is_ip = family == NFPROTO_IPV4 || family == NFPROTO_IPV6;
-    if (is_ip ? nft::is_muster_table(table) : family != NFPROTO_INET) return;
+    if ((!is_ip && family != NFPROTO_INET) || nft::is_muster_table(table)) return;
     const netlink::Bytes hook = netlink::find(attributes, NFTA_CHAIN_HOOK).value;
     tables[{family, table}][std::string{netlink::find(attributes, NFTA_CHAIN_NAME).text()}] = {
         netlink::find(hook, NFTA_HOOK_HOOKNUM).u32_be(),

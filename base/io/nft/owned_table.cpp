@@ -61,7 +61,7 @@ class Difference {
  private:
   /// The table's name is attribute 1 in all messages.
   void open(std::uint16_t message, std::uint16_t name_attribute, std::string_view name) {
-    begin(out_, message, 0, socket_.next_sequence(), nf_family(spec_.family));
+    begin(out_, message, 0, socket_.next_sequence(), spec_.family.number());
     out_.text(NFTA_TABLE_NAME, spec_.name);
     if (!name.empty()) out_.text(name_attribute, name);
     change_ = TableChange::rules;

@@ -8,6 +8,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/io/netlink.hpp"
+#include "base/io/nft/table_family.hpp"
 #include "base/result.hpp"
 
 /// Installs and repairs all of muster's nftables tables.
@@ -25,7 +26,7 @@ struct TableSpec {
   using Declare = std::function<void(netlink::Writer&)>;
 
   std::string name;
-  Family family = Family::v4;
+  TableFamily family = Family::v4;
   /// Appends the table and its sets, objects, chains and rules. A set that gets elements here has
   /// no others. Without this function, the table must not exist.
   Declare structure = {};

@@ -104,8 +104,8 @@ TableLayout parse_layout(netlink::Bytes messages) {
   return layout;
 }
 
-Result<TableLayout> read_layout(netlink::Socket& socket, Family family, const std::string& table,
-                                const TableLayout& expected) {
+Result<TableLayout> read_layout(netlink::Socket& socket, TableFamily family,
+                                const std::string& table, const TableLayout& expected) {
   const auto info = read_table(socket, family, table);
   if (!info) return info.error();
   TableLayout layout;
@@ -117,7 +117,7 @@ Result<TableLayout> read_layout(netlink::Socket& socket, Family family, const st
   std::size_t messages = 0;
   const auto read = [&](std::uint16_t request, std::string_view chain = {}) {
     if (!done) return;
-    done = read_objects(socket, nf_family(family), request, table, chain,
+    done = read_objects(socket, family.number(), request, table, chain,
                         [&](const netlink::Message& message) {
                           if (++messages <= kMaxLayoutMessages) layout.add(message);
                         });

@@ -10,6 +10,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/io/netlink.hpp"
+#include "base/io/nft/table_family.hpp"
 #include "base/result.hpp"
 
 namespace muster::nft {
@@ -51,8 +52,8 @@ TableLayout parse_layout(netlink::Bytes messages);
 
 /// Reads a table without its elements. `expected` names the likely chains: a dump of chains covers
 /// all tables, so it is used only if the table has others.
-Result<TableLayout> read_layout(netlink::Socket& socket, Family family, const std::string& table,
-                                const TableLayout& expected);
+Result<TableLayout> read_layout(netlink::Socket& socket, TableFamily family,
+                                const std::string& table, const TableLayout& expected);
 
 /// Both functions take the attributes of a set element, and return bytes that can be compared.
 std::string element_key(netlink::Bytes element);

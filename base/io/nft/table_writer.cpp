@@ -11,6 +11,7 @@
 
 #include "base/hash.hpp"
 #include "base/io/nft/notes.hpp"
+#include "base/io/nft/table_family.hpp"
 
 namespace muster::nft {
 namespace {
@@ -32,6 +33,10 @@ std::uint8_t number_of(Protocol protocol) noexcept {
 
 std::uint8_t nf_family(Family family) noexcept {
   return family == Family::v4 ? NFPROTO_IPV4 : NFPROTO_IPV6;
+}
+
+std::uint8_t TableFamily::number() const noexcept {
+  return family_ ? nf_family(*family_) : std::uint8_t{NFPROTO_INET};
 }
 
 void begin(netlink::Writer& out, std::uint16_t message, std::uint16_t flags, std::uint32_t sequence,
@@ -97,6 +102,7 @@ void TableWriter::set(std::string_view name, const SetShape& shape) {
 void TableWriter::dynamic_set(std::string_view name, const SetShape& shape,
                               std::uint64_t milliseconds, std::uint32_t most) {
   open_set(name, shape, NFT_SET_EVAL | NFT_SET_TIMEOUT);
+  if (!shape.notes.empty()) out_.attribute(NFTA_SET_USERDATA, shape.notes);
   if (milliseconds > 0) out_.u64_be(NFTA_SET_TIMEOUT, milliseconds);
   out_.nest(NFTA_SET_DESC, [&] { out_.u32_be(NFTA_SET_DESC_SIZE, most); });
   out_.end();

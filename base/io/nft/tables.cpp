@@ -42,9 +42,9 @@ bool is_there(netlink::Socket& socket) {
   return done || (done.error().value() != EINVAL && done.error().value() != EOPNOTSUPP);
 }
 
-Result<TableInfo> read_table(netlink::Socket& socket, Family family, std::string_view name) {
+Result<TableInfo> read_table(netlink::Socket& socket, TableFamily family, std::string_view name) {
   netlink::Writer out;
-  begin(out, NFT_MSG_GETTABLE, NLM_F_ACK, socket.next_sequence(), nf_family(family));
+  begin(out, NFT_MSG_GETTABLE, NLM_F_ACK, socket.next_sequence(), family.number());
   out.text(NFTA_TABLE_NAME, name);
   out.end();
   TableInfo table;
@@ -105,11 +105,11 @@ std::optional<std::uint32_t> read_flow_timeout(netlink::Socket& socket, Family f
   return done ? seconds : std::nullopt;
 }
 
-Result<void> dump_set(netlink::Socket& socket, Family family, std::string_view table,
+Result<void> dump_set(netlink::Socket& socket, TableFamily family, std::string_view table,
                       std::string_view set,
                       const std::function<void(const netlink::Message&)>& each) {
   netlink::Writer out;
-  begin(out, NFT_MSG_GETSETELEM, NLM_F_DUMP, socket.next_sequence(), nf_family(family));
+  begin(out, NFT_MSG_GETSETELEM, NLM_F_DUMP, socket.next_sequence(), family.number());
   out.text(NFTA_SET_ELEM_LIST_TABLE, table);
   out.text(NFTA_SET_ELEM_LIST_SET, set);
   out.end();
@@ -118,10 +118,10 @@ Result<void> dump_set(netlink::Socket& socket, Family family, std::string_view t
 
 /// Adds the table first, so that the deletion cannot fail with ENOENT.
 void write_removal(netlink::Writer& out, netlink::Socket& socket, std::string_view table,
-                   Family family) {
+                   TableFamily family) {
   for (const std::uint16_t message : {NFT_MSG_NEWTABLE, NFT_MSG_DELTABLE}) {
     const std::uint16_t flags = message == NFT_MSG_NEWTABLE ? NLM_F_CREATE : 0;
-    begin(out, message, flags, socket.next_sequence(), nf_family(family));
+    begin(out, message, flags, socket.next_sequence(), family.number());
     out.text(NFTA_TABLE_NAME, table);
     out.end();
   }

@@ -9,6 +9,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/io/netlink.hpp"
+#include "base/io/nft/table_family.hpp"
 #include "base/result.hpp"
 
 /// Queries about an nftables table, and helpers to build and commit a batch. Errors are the
@@ -24,7 +25,7 @@ struct TableInfo {
   std::uint32_t objects = 0;
   std::uint32_t flags = 0;  // NFT_TABLE_F_*: dormant, or owned by a process
 };
-Result<TableInfo> read_table(netlink::Socket& socket, Family family, std::string_view table);
+Result<TableInfo> read_table(netlink::Socket& socket, TableFamily family, std::string_view table);
 
 /// Returns the comment in the attributes of a table message.
 std::string table_comment(netlink::Bytes attributes);
@@ -44,13 +45,13 @@ std::optional<std::uint32_t> read_flow_timeout(netlink::Socket& socket, Family f
 
 /// Calls `each` for every message in a dump of the set's elements. The dump may be inconsistent if
 /// the ruleset changes meanwhile.
-Result<void> dump_set(netlink::Socket& socket, Family family, std::string_view table,
+Result<void> dump_set(netlink::Socket& socket, TableFamily family, std::string_view table,
                       std::string_view set,
                       const std::function<void(const netlink::Message&)>& each);
 
 /// Appends messages that delete a table. They also succeed if the table does not exist.
 void write_removal(netlink::Writer& out, netlink::Socket& socket, std::string_view table,
-                   Family family);
+                   TableFamily family);
 
 /// Appends a message that deletes all rules of a chain.
 void write_flush(netlink::Writer& out, netlink::Socket& socket, std::string_view table,

@@ -31,6 +31,23 @@ TEST_CASE("resolv.conf: the servers of lines that glibc ignores come last") {
   CHECK(listed_servers("nameserver 10.0.0.2\r\nnameserver ::2\r\n") == "10.0.0.2 ::2");
 }
 
+TEST_CASE("resolv.conf: the servers after muster are fallbacks, if muster is the first") {
+  const auto divided = [](const std::string& servers, const char* listen) {
+    std::string text;
+    for (const auto server : split(servers, " "))
+      text += "nameserver " + std::string{server} + '\n';
+    const FallbackSetup setup =
+        find_fallbacks(parse_resolv_conf(text, {}), {*Endpoint::parse(listen)});
+    const auto to_text = [](const IpAddress& address) { return address.to_string(); };
+    return join(setup.own, " ", to_text) + '|' + join(setup.fallbacks, " ", to_text);
+  };
+  CHECK(divided("127.0.0.1 10.0.0.2 fe80::1%eth0", "127.0.0.1:53") == "127.0.0.1|10.0.0.2 fe80::1");
+  CHECK(divided("127.0.0.1 127.0.0.2 10.0.0.2", "0.0.0.0:53") == "127.0.0.1 127.0.0.2|10.0.0.2");
+  CHECK(divided("127.0.0.1", "127.0.0.1:53") == "|");
+  CHECK(divided("10.0.0.2 127.0.0.1 10.0.0.3", "127.0.0.1:53") == "|");
+  CHECK(divided("127.0.0.1 10.0.0.2", "127.0.0.1:8053") == "|");
+}
+
 TEST_CASE("resolv.conf: use-vc applies to all servers") {
   CHECK(listed_servers("nameserver ::1\noptions ndots:2 use-vc\r\nnameserver ::2") ==
         "::1/tcp ::2/tcp");
