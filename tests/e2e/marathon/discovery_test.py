@@ -148,6 +148,7 @@ def test_unusable_servers_change_no_task_and_are_no_problem(stack, directory, da
                   for name, url in urls.items()]
     stack.enter_context(mesos.StubMaster(mesos.state([mesos.agent("10.1.0.1")]) | {"frameworks": frameworks}))
     (directory / "password").write_text("mesos-password")
+    (directory / "password").chmod(0o600)
     start(daemon, f'mesos.username = "muster"\nmesos.password_file = "{directory}/password"\n')
 
     wait_until(lambda: len(errors(daemon)) == len(urls) - 1, detail=lambda: errors(daemon))
