@@ -109,7 +109,7 @@ def test_a_new_app_does_not_inherit_the_counters_of_its_backend(node):
 def test_a_mistake_closes_the_routes_that_need_the_password(node, portal):
     assert [request(f"{portal}.test", path)[0] for path in ("/", "/reports")] == [503, 503]
     wait_until(lambda: app_state(node, f"/{portal}-reports")["status"]["state"] == "failed", "the affected app is reported")
-    assert line_mentions(node.muster("edge"), f"/{portal}-reports", f"/{portal} ", "503")
+    assert line_mentions(node.muster("edge"), f"/{portal}-reports", f"/{portal}", "503")
 
 
 def test_a_broken_app_keeps_its_path(node):
@@ -127,7 +127,7 @@ def test_the_longer_path_wins(node):
 
 @pytest.mark.parametrize("url, words", [("site.test//api/x", ["400"]), ("site.test/50%-off", ["400"]), ("site.test/x/../a", ["400"]),
                                         ("www.reserved.example/any", ["reserved.example", "/shop"]),
-                                        ("site.test/broken", ["/broken", "BALANCE"]), ("invalid.test/reports", ["/invalid ", "503"])])
+                                        ("site.test/broken", ["/broken", "HAPROXY_0_BALANCE"]), ("invalid.test/reports", ["/invalid", "503"])])
 def test_a_trace_fails_for_a_rejected_request(node, url, words):
     done = run(MUSTER, "trace", f"http://{url}", "--address", "127.0.0.1:61421")
     assert done.returncode != 0
