@@ -44,7 +44,7 @@ set(without_bpf "${all_scenarios},on*bpf*,bpf*and*nft*")
 set(tests_with_a_driver "e2e/daemon/every_feature_test.py e2e/routing/lb_outside_test.py e2e/routing/masquerading_test.py e2e/routing/other_hosts_test.py e2e/policy/policy_example_test.py")
 set(network_tests network/cni network/cni_spec network/container_dns network/network network/network_adopt network/network_changes
   network/network_firewall network/network_guard network/network_health network/network_running network/own_address network/saved_ruleset
-  policy/policy policy/policy_model routing/bgp_vips routing/network_bgp routing/network_direct)
+  policy/policy policy/policy_defaults policy/policy_model routing/bgp_vips routing/network_bgp routing/network_direct)
 foreach(kernel ${kernels})
   set(drivers nft ipvs)
   if(MUSTER_BPF AND NOT kernel STREQUAL debian11)  # it needs Linux 5.14

@@ -191,8 +191,8 @@ def test_other_waiting_tasks_close_nothing(site):
     assert "admitted" not in site.node.ruleset() and "policy_task_label_networks" not in node_file(site.node)
     site.stage("remote", task_labels=DB_LABELS, node=2)
     site.wait_for_task_labels(["dcos"])
+    wait_for_verdict(site.other, site.start_container(True), ALLOWED)  # also shows that Mesos has confirmed the node's state
     assert verdicts(site.other, site.start_container(False)) == {ALLOWED}
-    wait_for_verdict(site.other, site.start_container(True), ALLOWED)
 
 
 def test_container_that_starts_without_the_daemon_is_closed_until_it_returns(site):
