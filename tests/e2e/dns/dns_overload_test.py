@@ -90,7 +90,7 @@ def test_names_that_a_tls_upstream_ignores_fail_no_other_lookup(host, directory,
     require_programs("openssl")
     with tls_upstream(directory) as certificate, dns_daemon(
             directory, f'dns.listen = "127.0.0.1:53"\ndns.upstreams = ["tls://{SERVERS[0]}"]\ndns.upstream_ca_file = "{certificate}"\n') as daemon:
-        for first in range(0, names, 25):  # at most 250 a second, so that fewer than 1,024 are pending
+        for first in range(0, names, 25):  # at most 250 a second, so that fewer than 2,048 are pending
             send_queries(f"slow{number}.example.org" for number in range(first, first + 25))
             assert query(f"fast{first}.example.org") == NXDOMAIN
             time.sleep(0.1)

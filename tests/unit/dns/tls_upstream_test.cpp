@@ -6,6 +6,7 @@
 
 #include "base/rng.hpp"
 #include "dns/core/reply.hpp"
+#include "dns/core/upstream_stream.hpp"
 #include "tests/support/seeds.hpp"
 #include "tests/support/text_match.hpp"
 #include "tls_server.hpp"
@@ -417,12 +418,13 @@ TEST_CASE("1,024 questions are under way to a TLS upstream, and more go to the n
       return counter_value(running.server, "muster_dns_forward_questions_total") == count;
     });
   };
-  for (int i = 0; i < 1024; ++i) {
+  constexpr int kLimit = UpstreamStream::kMaxOutstanding;
+  for (int i = 0; i < kLimit; ++i) {
     ask(i);
     if (i % 64 == 63) REQUIRE(asked(i + 1));  // no more than the socket holds
   }
   CHECK(errors(running, "full") == 0);
-  ask(1024);
+  ask(kLimit);
   CHECK(eventually([&] { return errors(running, "full") == 1; }));
   release.set_value();
 }
