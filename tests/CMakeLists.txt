@@ -24,6 +24,9 @@ target_link_libraries(muster_test_main PUBLIC doctest::doctest muster_options)
 target_include_directories(muster_test_main PUBLIC ${PROJECT_SOURCE_DIR})
 # Compiles each assertion to one call. The assertion then does not catch an exception from its expression.
 target_compile_definitions(muster_test_main PUBLIC DOCTEST_CONFIG_SUPER_FAST_ASSERTS)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")  # Debian's doctest uses __COUNTER__ and includes <ciso646>
+  target_compile_options(muster_test_main PUBLIC -Wno-c2y-extensions "-Wno-#warnings")
+endif()
 
 find_package(ZLIB REQUIRED)
 add_library(muster_histories STATIC support/histories.cpp)
