@@ -9,9 +9,11 @@ import urllib.parse
 import pytest
 
 from testkit import MUSTER, line_mentions, wait_until
-from testkit.cluster import WEB_URL, app
+from testkit.cluster import WEB_URL, Cluster, app
 from testkit.installation import basic_installation
-from testkit.skips import require_release
+from testkit.skips import require_programs, require_release
+
+CURL_EMPTY_REPLY = 52  # HAProxy listens on all of edge.ports, and closes the connections that have no route
 
 # Sends requests until its standard input ends, and at least 90 of them. Prints each response or error.
 CLIENT = """
@@ -85,6 +87,21 @@ def test_failing_task_gets_no_connection_while_another_one_works(directory):
         wait_until(lambda: line_mentions(cluster.muster(1, "status").stdout, "marathon", "3 unhealthy"))
         cluster.wait_for_backends(3)
         assert tasks_with_traffic(cluster, 1) == {failing, *others}
+
+
+def test_ingress_avoids_the_failing_task_and_opens_no_service_port(directory):
+    def responses():
+        return cluster.output(2, "curl", "-s", "-m", "20", "-w", "%{http_code}\n", "-H", "Host: www.example.org", *["http://10.66.0.1/"] * 12)
+
+    require_programs("haproxy")
+    web = web_app(directory) | {"labels": {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "www.example.org"}}
+    web["portDefinitions"][0]["port"] = 10000
+    with Cluster([web], nodes=2, options=["--edge"], discovery=True) as cluster:
+        cluster.wait_for_backends(3)
+        failing, *others = task_ids(cluster)
+        (directory / failing).unlink()
+        wait_until(lambda: failing not in (text := responses()) and all(task in text for task in others), detail=responses)
+        assert cluster.run(2, "curl", "-s", "-m", "20", "http://10.66.0.1:10000/").returncode == CURL_EMPTY_REPLY
 
 
 @pytest.mark.parametrize("needs_password", [False, True], ids=["open", "password"])
