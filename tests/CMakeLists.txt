@@ -25,7 +25,8 @@ target_include_directories(muster_test_main PUBLIC ${PROJECT_SOURCE_DIR})
 # Compiles each assertion to one call. The assertion then does not catch an exception from its expression.
 target_compile_definitions(muster_test_main PUBLIC DOCTEST_CONFIG_SUPER_FAST_ASSERTS)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")  # Debian's doctest uses __COUNTER__ and includes <ciso646>
-  target_compile_options(muster_test_main PUBLIC -Wno-c2y-extensions "-Wno-#warnings")
+  # CMake keeps only the first -Wpedantic, so the one of muster_options does not enable the warning again.
+  target_compile_options(muster_test_main PUBLIC -Wpedantic -Wno-c2y-extensions "-Wno-#warnings")
 endif()
 
 find_package(ZLIB REQUIRED)
