@@ -172,7 +172,7 @@ def site(request):
     require_ipv6()
     for suite in suites:
         engine_path(suite)  # skips before anything starts
-    with PolicyOverlay(2, site_config(), lb='driver = "nft"\nnamespace_folders = []') as overlay, contextlib.ExitStack() as stack:
+    with PolicyOverlay(2, site_config(), lb=f'driver = "nft"\nnamespace_folders = []\noutside = {OUTSIDE_RANGES}') as overlay, contextlib.ExitStack() as stack:
         site = Site(overlay, [stack.enter_context(Engine(node, suite)) for node, suite in zip(overlay.nodes, suites)], request.param == "whole")
         site.on_both(site.set_up)
         for node in overlay.nodes:
