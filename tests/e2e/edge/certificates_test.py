@@ -128,6 +128,7 @@ FORMATS = {  # each function returns the files for a key pair
     "blank-lines": lambda pair: {"blank-lines.pem": pair.pem.replace("\n", "\r\n \r\n")},
     "exported": lambda pair: {"exported.pem": b"Bag Attributes\n    friendlyName: J\xfcrgen\n" + pair.pem.encode()},
     "unwrapped": lambda pair: {"unwrapped.pem": re.sub(r"(?<!-)\n(?!-)", "", pair.pem)},
+    "commented-out": lambda pair: {"commented-out.pem": "".join(f"# {line}\n" for line in pair.certificate.splitlines()) + pair.pem},
     "byte-order-mark": lambda pair: {"mark.pem": pair.pem.encode("utf-8-sig")},
     "indented": lambda pair: {"indented.pem": "".join(f"    {line}\n" for line in pair.pem.splitlines())},
     "traditional-rsa": lambda pair: {"with a space.pem": pair.certificate + openssl("rsa", "-traditional", stdin=pair.key)},
@@ -218,6 +219,22 @@ def test_reason_gives_the_fix_for_an_encoding_or_a_passphrase(mixed_report, dire
     pair = self_signed("locked.example")
     locked = pair.certificate + openssl("ec", "-aes128", "-passout", "pass:x", stdin=pair.key)
     assert Store(directory).install({"locked.pem": locked}).refused["locked.pem"] == mixed_report.refused["subdirectory/encrypted.pem"]
+
+
+@pytest.mark.parametrize("damage, cause", [
+    (lambda block: "subject=authority " + block, "BEGIN marker shares its line"),
+    (lambda block: block.replace("-----\n", "-----", 1), "BEGIN marker shares its line"),
+    (lambda block: "# intermediate" + block, "does not start its line"),
+    (lambda block: block[1:], "BEGIN marker is missing or damaged"),
+    (lambda block: block.replace("\n-----END", "-----END"), "END marker shares its line"),
+    (lambda block: block[:block.index("-----END")], "no END marker"),
+    (lambda block: re.sub(r"\n.{64}\n", "\n", block, count=1), "corrupt certificate"),
+    (lambda block: "-----BEGIN DH PARAMETERS-----\n-----END DH PARAMETERS-----\n" + block, "empty PEM block"),
+])
+def test_damaged_intermediate_rejects_the_file_with_the_cause(store, damage, cause):
+    pair = self_signed("chain.example")
+    report = store.install({"chain.pem": pair.certificate + damage(self_signed("authority").certificate) + pair.key})
+    assert not report.served and cause in report.refused["chain.pem"]
 
 
 def test_each_defect_has_its_own_reason_except_that_blank_is_empty(mixed_report):
