@@ -27,6 +27,7 @@ class FileMerger {
     for (const auto& [name, text] : files) add_file(name, without_byte_order_mark(text));
     if (unused_defaults_) problems_.push_back(*unused_defaults_);
     out_.http = with_scoped_allow(out_.http);
+    out_.tcp = with_scoped_allow(out_.tcp);
     return std::move(out_);
   }
   const std::vector<LineProblem>& problems() const noexcept { return problems_; }

@@ -1,5 +1,6 @@
 #include "edge/core/client_trust.hpp"
 
+#include <algorithm>
 #include <array>
 #include <string_view>
 
@@ -64,8 +65,13 @@ std::string internal_only_tcp_lines(const ClientTrust& trust, const std::string&
 
 std::string proxy_detection_lines(const ClientTrust& trust) {
   if (trust.trusted_proxies.empty()) return {};
+  // A client on a Unix socket has no address, and is as local as 127.0.0.1.
+  const bool trusts_loopback = std::ranges::any_of(trust.trusted_proxies, [](const Prefix& one) {
+    return one.contains(IpAddress{IpAddress::V4{127, 0, 0, 1}});
+  });
   return source_acl_lines("muster_proxy", trust.trusted_proxies) +
-         "  tcp-request session set-var(sess.muster_proxy) bool(1) if muster_proxy\n";
+         "  tcp-request session set-var(sess.muster_proxy) bool(1) if muster_proxy" +
+         (trusts_loopback ? " || !{ src -m found }\n" : "\n");
 }
 
 FrontendHeaderRules frontend_header_rules(const ClientTrust& trust, bool is_always_http) {

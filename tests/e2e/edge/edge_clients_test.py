@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import http.client
 import json
+import socket
 import ssl
 
 import pytest
@@ -33,7 +34,9 @@ HTTP_RULES = PROXY_PROTOCOL + """
 http-request set-src req.hdr_ip(x-forwarded-for) if { path /from-forwarded-for }
 http-request set-src req.hdr_ip(x-real-ip) if { path /from-real-ip }
 http-request set-header X-Forwarded-Proto https if { path /offloaded }
+use_backend own if { hdr(host) own.test }
 """
+OWN_PORT = 10060  # a service port that tcp.cfg sends to the operator's backend
 AUTH = "realm:user:saHW9GdxihkGQ"
 APPS = {
     "portal": {"VHOST": "intra.test", "AUTH": AUTH},
@@ -89,7 +92,7 @@ class Response:
 
 class Node(EdgeNode):
     def __init__(self):
-        super().__init__(CONFIG, f'address = ["0.0.0.0", "::"]\ntrusted_proxies = ["{HTTP_PROXY}"]')
+        super().__init__(CONFIG, f'address = ["0.0.0.0", "::"]\ntrusted_proxies = ["{HTTP_PROXY}", "127.0.0.1"]')
 
     def connect_other_host(self):
         clients = (PUBLIC, PRIVATE, PARTNER, HTTP_PROXY, TCP_PROXY)
@@ -123,6 +126,16 @@ class Node(EdgeNode):
             except ConnectionError:
                 return Response()
 
+    def send_locally(self, host):
+        """Sends the forged headers through the Unix socket of http.cfg."""
+        with contextlib.closing(http.client.HTTPConnection(host)) as connection:
+            connection.sock = socket.socket(socket.AF_UNIX)
+            connection.sock.settimeout(LIMIT)
+            connection.sock.connect(str(self.directory / "front.sock"))
+            connection.request("GET", "/", headers=FORGED)
+            response = connection.getresponse()
+            return Response(response.status, response.headers, response.read())
+
     def internal_statuses(self, source, **options):
         """Returns the statuses of a request to port 9091, and of one to each internal service port."""
         return [self.send(source, APP_ID_PORT, "/admin", {"X-Marathon-App-Id": "/reports"}, **options).status,
@@ -150,9 +163,11 @@ def node():
         node.connect_other_host()
         (node.certificate_sources / "web.pem").write_text(self_signed("web.test").pem)
         node.install_certificates()
-        (node.additions / "http.cfg").write_text(HTTP_RULES)
+        number = node.own(Server((NODE, 0), Instance)).server_port
+        (node.additions / "http.cfg").write_text(HTTP_RULES + f"bind unix@{node.directory}/front.sock\n")
         (node.additions / "tcp.cfg").write_text(PROXY_PROTOCOL)
-        port = mesos.port(node.own(Server((NODE, 0), Instance)).server_port)
+        (node.additions / "own.cfg").write_text(f"backend own\n option forwardfor\n server own {NODE}:{number}\n")
+        port = mesos.port(number)
         tasks = [mesos.task(f"{app}.instance-00000000-0000-4000-8000-{number:012}._app.1", [port], name=app,
                             labels=mesos.labels(ingress_labels(**labels))) for number, (app, labels) in enumerate(APPS.items())]
         node.own(mesos.StubMaster(mesos.state([mesos.agent(NODE)], tasks)))
@@ -210,7 +225,8 @@ def test_list_replaces_the_private_ranges_but_not_the_node_or_an_overlay(node):
 
 
 ENTRANCES = {"http": {"host": "web.test"}, "https": {"host": "web.test", "port": 443, "tls": True}, "service": {"port": PORTS["web"]},
-             "dedicated": {"port": PORTS["bound"]}, "certificate": {"port": PORTS["secure"], "tls": True}}
+             "dedicated": {"port": PORTS["bound"]}, "certificate": {"port": PORTS["secure"], "tls": True},
+             "own backend": {"host": "own.test"}, "own backend over https": {"host": "own.test", "port": 443, "tls": True}}
 
 
 @pytest.mark.parametrize("entrance", ENTRANCES)
@@ -252,3 +268,31 @@ def test_set_src_reads_the_address_headers_and_grants_no_trust(node, header, pat
 def test_scheme_from_the_operators_rules_reaches_the_app(node):
     expected = {"x-forwarded-for": [PUBLIC], "x-forwarded-proto": ["https"]}
     assert node.send(PUBLIC, 80, "/offloaded", {"X-Forwarded-Proto": "ws"}, "web.test").forwarding_headers() == expected
+
+
+def test_client_on_a_unix_socket_is_trusted_like_loopback(node):
+    for host in ("web.test", "own.test"):
+        assert node.send_locally(host).forwarding_headers() == {name.lower(): [value] for name, value in FORGED.items()}
+    original = node.daemon.config_path.read_text()
+    node.restart_daemon(original.replace(', "127.0.0.1"]', "]"))
+    try:
+        assert [node.send_locally(host).forwarding_headers() for host in ("web.test", "own.test")] == [{}, {}]
+    finally:
+        node.restart_daemon(original)
+
+
+@pytest.mark.parametrize("rules", ["", "http-request allow\n"])
+def test_client_cannot_forge_headers_to_a_backend_of_tcp_cfg(node, rules):
+    def write(text):
+        pid = node.haproxy_state()["pid"]
+        (node.additions / "tcp.cfg").write_text(text)
+        wait_until(lambda: node.is_ready() and node.haproxy_state()["pid"] != pid, "HAProxy reloads")
+
+    write(PROXY_PROTOCOL + rules + f"use_backend own if {{ dst_port {OWN_PORT} }}\n")
+    try:
+        for port in (OWN_PORT, PORTS["web"]):
+            assert node.send(PUBLIC, port, headers=FORGED).forwarding_headers() == {"x-forwarded-for": [PUBLIC], "x-real-ip": [PUBLIC]}
+            assert node.send(HTTP_PROXY, port, headers=FORGED).forwarding_headers()["x-forwarded-for"] == ["10.1.1.1", HTTP_PROXY]
+        assert node.send(PUBLIC, PORTS["raw"], headers=FORGED).forwarding_headers()["x-forwarded-for"] == ["10.1.1.1"]  # TCP is not parsed
+    finally:
+        write(PROXY_PROTOCOL)
