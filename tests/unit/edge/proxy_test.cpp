@@ -320,6 +320,7 @@ TEST_CASE("edge proxy: a service port that bypasses a path is internal unless a 
       {{{"FRONTEND_HEAD", "bind {bindAddr}:{servicePort}"}}, true},
       {{{"FRONTEND_HEAD", "bind *:8000"}}, false},
       {{{"PORT", "10001"}}, false},
+      {{{"MODE", "tcp"}}, false},  // PATH has no effect
       {{{"BIND_ADDR", "*"}}, false},
       {{{"BIND_ADDR", "10.0.0.1"}}, false},
       {{{"SSL_CERT", "a.pem"}}, false},
@@ -366,6 +367,27 @@ TEST_CASE("edge proxy: another app's password makes an app, its canary and its s
   launch(cluster, "/gate", 5, {{"VHOST", "*.a.org"}});
   node.reconcile(cluster.take());
   CHECK(internal_apps(node).empty());
+}
+
+TEST_CASE("edge proxy: an invalid weight of a shadowed password opens no service port") {
+  Cluster cluster;
+  Node node = started(cluster, 0);
+  launch(cluster, "/site", 1, {{"VHOST", "a.org"}});
+  launch(cluster, "/other", 2, {{"VHOST", "b.org"}});
+  const auto relabel = [&](const char* path, const char* weight, bool has_auth = true) {
+    Labels labels{
+        {"VHOST", "a.org"}, {"PATH", path}, {"BACKEND_WEIGHT", weight}, {"PORT", "10003"}};
+    if (has_auth) labels["AUTH"] = "realm:user:saHW9GdxihkGQ";
+    launch(cluster, "/gate", 3, labels);
+    node.reconcile(cluster.take());
+    node.reload();
+    return internal_apps(node);
+  };
+  CHECK(relabel("/admin", "-1") == "/site");
+  CHECK(relabel("/admin", "low") == "/site");
+  CHECK(relabel("/admin", "5").empty());
+  CHECK(relabel("/admin", "low", false).empty());
+  CHECK(relabel("/", "low").empty());  // a broken app yields to one with the same route
 }
 
 TEST_CASE("edge proxy: the lists of clients reload an HAProxy with only dedicated listeners") {
