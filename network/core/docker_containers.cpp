@@ -22,11 +22,14 @@ bool has_exited(const ContainerFile& file, const DockerLinks& links) {
          });
 }
 
-void add_link(const std::vector<DockerLink>& links, ContainerFile& file) {
+void add_link(const NodeFile& node, const std::vector<DockerLink>& links, ContainerFile& file) {
   for (const auto& [name, addresses] : links) {
     if (std::ranges::count(addresses, file.address) == 0) continue;
     if (file.interface == kUnknownLink) file.interface = name;
-    const auto address6 = std::ranges::find_if(addresses, &IpAddress::is_v6);
+    if (file.address6 && std::ranges::contains(addresses, *file.address6)) continue;
+    const auto address6 = std::ranges::find_if(addresses, [&](const IpAddress& one) {
+      return one.is_v6() && network_of(node, one) == network_of(node, file.address);
+    });
     if (address6 != addresses.end()) file.address6 = *address6;  // Mesos may omit it
   }
 }
@@ -97,7 +100,7 @@ std::vector<ContainerFile> docker_containers(const NodeFile& node, const TaskLab
       file.group = kClosedGroup;  // until Mesos reports the change
       file.allow.clear();
     }
-    if (links) add_link(*links, file);
+    if (links) add_link(node, *links, file);
     containers.push_back(std::move(file));
   }
   return containers;

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <map>
+#include <tuple>
+#include <utility>
 
 #include "network/core/previous_ranges.hpp"
 
@@ -46,23 +48,33 @@ void admit_plugin_containers(const NodeFile& node, const TaskKnowledge& tasks,
   }
 }
 
-/// Returns nothing unless the link has an address in held_docker_subnets().
-std::optional<ContainerFile> container_of_link(const NodeFile& node, const DockerLink& link) {
+/// Returns entries that cover all of the link's addresses in held_docker_subnets(). A link has all
+/// addresses of its container, which may be in several networks.
+std::vector<ContainerFile> containers_of_link(const NodeFile& node, const DockerLink& link) {
+  std::vector<ContainerFile> files;
   for (const Prefix& subnet : held_docker_subnets(node, Family::v4)) {
-    const auto address = std::ranges::find_if(
-        link.addresses, [&subnet](const IpAddress& one) { return subnet.contains(one); });
-    if (address == link.addresses.end()) continue;
-    const auto address6 = std::ranges::find_if(link.addresses, &IpAddress::is_v6);
-    return ContainerFile{
-        .network = std::string{configured_name(network_of(node, *address)->name)},
-        .container = std::string{kDockerContainer},
-        .interface = link.name,
-        .address = *address,
-        .address6 = address6 == link.addresses.end() ? std::nullopt : std::optional{*address6},
-        .ports = {},
-        .since = {}};
+    const NodeNetwork* const network = network_of(node, subnet.address);
+    std::vector<IpAddress> addresses6 = link.addresses;
+    std::erase_if(addresses6, [&](const IpAddress& one) {
+      return !one.is_v6() || network_of(node, one) != network;
+    });
+    for (const IpAddress& address : link.addresses) {
+      if (!subnet.contains(address)) continue;
+      ContainerFile file{.network = std::string{configured_name(network->name)},
+                         .container = std::string{kDockerContainer},
+                         .interface = link.name,
+                         .address = address,
+                         .address6 = {},
+                         .ports = {},
+                         .since = {}};
+      if (addresses6.empty()) files.push_back(file);
+      for (const IpAddress& address6 : std::exchange(addresses6, {})) {
+        file.address6 = address6;
+        files.push_back(file);
+      }
+    }
   }
-  return std::nullopt;
+  return files;
 }
 
 }  // namespace
@@ -90,18 +102,24 @@ std::vector<ContainerFile> admit_containers(const NodeFile& node, const TaskKnow
                                             const std::vector<std::string>& previous_networks) {
   ContainersByAddress all;
   admit_plugin_containers(node, tasks, present.plugin, previous, all);
+  // An address has an entry for each link of its container, and for each IPv6 address.
+  std::map<std::tuple<IpAddress, std::string, std::optional<IpAddress>>, ContainerFile> docker;
+  const auto admit = [&docker](const ContainerFile& file) {
+    docker.try_emplace({file.address, file.interface, file.address6}, file);
+  };
   for (const ContainerFile& file : present.docker) {
     const auto task = tasks.reported.find(file.address);
     if (task != tasks.reported.end() && task->second.owner == file.owner &&
         has_task_labels(node, file.network) && may_exist(file, present.docker_links)) {
-      all.emplace(file.address, admission_of(file));
+      admit(admission_of(file));
     }
   }
   for (const DockerLink& link : present.docker_links.value_or(std::vector<DockerLink>{})) {
-    const auto file = container_of_link(node, link);
-    if (file && (is_listed(previous, *file) || cannot_have_labels(node, tasks, *file) ||
-                 !std::ranges::contains(previous_networks, file->network))) {
-      all.insert_or_assign(file->address, *file);
+    for (const ContainerFile& file : containers_of_link(node, link)) {
+      if (is_listed(previous, file) || cannot_have_labels(node, tasks, file) ||
+          !std::ranges::contains(previous_networks, file.network)) {
+        admit(file);
+      }
     }
   }
   // The links or their addresses may be unreadable for a moment.
@@ -109,11 +127,12 @@ std::vector<ContainerFile> admit_containers(const NodeFile& node, const TaskKnow
     const bool exists =
         !present.docker_links ||
         std::ranges::contains(*present.docker_links, DockerLink{entry.interface, {}});
-    if (entry.container == kDockerContainer && exists) all.emplace(entry.address, entry);
+    if (entry.container == kDockerContainer && exists) admit(entry);
   }
   std::vector<ContainerFile> admitted;
-  admitted.reserve(all.size());
+  admitted.reserve(all.size() + docker.size());
   for (auto& entry : all) admitted.push_back(std::move(entry.second));
+  for (auto& entry : docker) admitted.push_back(std::move(entry.second));
   return admitted;
 }
 

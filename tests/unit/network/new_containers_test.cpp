@@ -1,5 +1,6 @@
 #include "network/core/new_containers.hpp"
 
+#include <set>
 #include <string>
 #include <vector>
 
@@ -89,6 +90,44 @@ TEST_CASE_FIXTURE(Admission, "a Docker container stays admitted while its link i
   CHECK(admits_docker());
   links = std::vector<DockerLink>{};
   CHECK_FALSE(admits_docker());
+}
+
+TEST_CASE_FIXTURE(Admission, "all addresses of a Docker container are admitted") {
+  const auto ip = [](const char* text) { return *IpAddress::parse(text); };
+  node.networks[0].cluster6 = Prefix::parse("fd01:b::/64");
+  node.networks.push_back(node.networks[0]);
+  node.networks[1].name = "back";
+  node.networks[1].cluster = *Prefix::parse("12.0.0.0/8");
+  node.networks[1].cluster6 = Prefix::parse("fd01:d::/64");
+  node.networks[1].subnets = {*Prefix::parse("12.0.1.0/24")};
+  node.policy_task_label_networks = {"back", "dcos"};
+  const std::vector addresses{ip("12.0.1.140"), docker_address,  ip("9.0.1.250"), ip("fd01:d::1"),
+                              ip("fd01:b::1"),  ip("fd01:b::2"), ip("fd01:b::3")};
+  const auto admits_all = [&] {
+    update();
+    return admitted_docker_addresses(admitted) == std::set(addresses.begin(), addresses.end());
+  };
+  links = std::vector{DockerLink{"veth1", addresses}, DockerLink{"veth2", addresses}};
+  CHECK(admits_all());
+  waiting.networks = {"*"};
+  links->pop_back();
+  CHECK(admits_all());
+  links = std::vector{DockerLink{"veth1", {}}};
+  CHECK(admits_all());
+  links = std::vector{DockerLink{"veth3", addresses}};
+  update();
+  CHECK(admitted.empty());
+
+  SUBCASE("labels apply to the IPv6 address that Mesos reports") {
+    reported[docker_address].address6 = ip("fd01:b::2");
+    update();
+    CHECK(docker.at(0).address6 == ip("fd01:b::2"));
+  }
+  SUBCASE("otherwise, they apply to one in the same network") {
+    reported[docker_address] = {};
+    update();
+    CHECK(docker.at(0).address6 == ip("fd01:b::1"));
+  }
 }
 
 }  // namespace
