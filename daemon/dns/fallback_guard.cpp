@@ -23,6 +23,12 @@ void FallbackGuard::set_clients_need_fallbacks(bool need) {
   if (std::exchange(clients_need_fallbacks_, need) != need) apply();
 }
 
+void FallbackGuard::set_recursion_from(std::vector<Prefix> clients) {
+  if (clients == recursion_from_) return;
+  recursion_from_ = std::move(clients);
+  apply();
+}
+
 void FallbackGuard::stop() {
   if (!setup_ || host::has_service_manager()) return;
   setup_.emplace();
@@ -33,7 +39,7 @@ void FallbackGuard::apply() {
   if (!setup_) return;
   const dns::FallbackSetup wanted = clients_need_fallbacks_ ? dns::FallbackSetup{} : *setup_;
   if (wanted.empty() && !may_have_table_) return;
-  const auto changed = dns::reconcile_fallback_table(wanted);
+  const auto changed = dns::reconcile_fallback_table(wanted, recursion_from_);
   may_have_table_ = !wanted.empty() || !changed;
   if (wanted.empty()) return;
   if (!changed) {

@@ -51,8 +51,11 @@ std::vector<std::uint8_t> query_set_notes() {
 /// An `inet` table, because muster and a fallback can have different address families.
 class FallbackTable : private nft::MatchWriter {
  public:
-  FallbackTable(netlink::Writer& out, netlink::Socket& socket, const FallbackSetup& setup)
-      : MatchWriter{out, socket, nft::kDnsTable, Family::v4}, setup_{setup} {
+  FallbackTable(netlink::Writer& out, netlink::Socket& socket, const FallbackSetup& setup,
+                std::span<const Prefix> recursion_from)
+      : MatchWriter{out, socket, nft::kDnsTable, Family::v4},
+        setup_{setup},
+        recursion_from_{recursion_from} {
     family_ = nft::TableFamily::inet().number();
   }
 
@@ -71,7 +74,9 @@ class FallbackTable : private nft::MatchWriter {
   /// A query is recorded when it is sent, because a busy kernel can defer its delivery until after
   /// the copies have left. If the kernel then refuses the query, the record is deleted.
   void host_chains() {
-    query_chain("host_query", [] {});
+    chain("host_query");
+    for (const IpAddress& address : setup_.own) record_queries("host_query", address, [] {});
+    drop_copies("host_query");
     hook("output", NF_INET_LOCAL_OUT, "filter", kFallbackPriority);
     rule("output", [this] {
       match_dns_query();
@@ -86,7 +91,17 @@ class FallbackTable : private nft::MatchWriter {
   /// Bridged containers copy the host's servers, unless they are loopback addresses. The kernel
   /// limits the rate of its refusals to containers, so these rules look for the socket instead.
   void container_chains() {
-    query_chain("container_query", [this] { match_open_socket(); });
+    chain("container_query");
+    for (const IpAddress& address : setup_.own) {
+      for (const Prefix& clients : recursion_from_) {
+        if (clients.address.family() != address.family()) continue;
+        record_queries("container_query", address, [&] {
+          match_source(clients);
+          match_open_socket();
+        });
+      }
+    }
+    drop_copies("container_query");
     hook("prerouting", NF_INET_PRE_ROUTING, "filter", kFallbackPriority);
     rule("prerouting", [this] {
       match_dns_query();
@@ -95,19 +110,19 @@ class FallbackTable : private nft::MatchWriter {
     });
   }
 
-  /// Records the queries to muster that also satisfy `match`, and drops their copies.
+  /// Records the queries to one of muster's addresses that also satisfy `match`.
   template <class Match>
-  void query_chain(std::string_view name, Match match) {
-    chain(name);
-    for (const IpAddress& address : setup_.own) {
-      rule(name, [&] {
-        match_server(address);
-        match();
-        load_query_key(0);
-        dynset(kQuerySet, NFT_DYNSET_OP_UPDATE);
-        end(NF_ACCEPT);
-      });
-    }
+  void record_queries(std::string_view name, const IpAddress& address, Match match) {
+    rule(name, [&] {
+      match_server(address);
+      match();
+      load_query_key(0);
+      dynset(kQuerySet, NFT_DYNSET_OP_UPDATE);
+      end(NF_ACCEPT);
+    });
+  }
+
+  void drop_copies(std::string_view name) {
     for (const IpAddress& address : setup_.fallbacks) {
       rule(name, [&] {
         match_server(address);
@@ -165,17 +180,21 @@ class FallbackTable : private nft::MatchWriter {
   }
 
   const FallbackSetup& setup_;
+  std::span<const Prefix> recursion_from_;
 };
 
 }  // namespace
 
-Result<std::size_t> reconcile_fallback_table(const FallbackSetup& setup) {
+Result<std::size_t> reconcile_fallback_table(const FallbackSetup& setup,
+                                             std::span<const Prefix> recursion_from) {
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (setup.empty() && (!socket || !nft::is_there(*socket))) return std::size_t{0};
   if (!socket) return socket.error();
   nft::TableSpec spec{nft::kDnsTable, nft::TableFamily::inet()};
   if (!setup.empty()) {
-    spec.structure = [&](netlink::Writer& out) { FallbackTable{out, *socket, setup}.write(); };
+    spec.structure = [&](netlink::Writer& out) {
+      FallbackTable{out, *socket, setup, recursion_from}.write();
+    };
   }
   const auto change = nft::reconcile_table(*socket, spec);
   if (!change) return change.error();

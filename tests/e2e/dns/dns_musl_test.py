@@ -1,6 +1,7 @@
 """musl queries all name servers at once. While muster listens, the kernel drops the copies for the fallbacks in /etc/resolv.conf."""
 
 import contextlib
+import pathlib
 import select
 import signal
 import socket
@@ -13,7 +14,7 @@ from testkit import LIMIT, MUSTER, mesos, require_ipv6, require_namespaces, requ
 from testkit.namespaces import ip
 from testkit.netns import NamedNamespace, Namespace
 from testkit.programs import SOURCE
-from testkit.upstreams import SERVERS, Upstream, dns_daemon, dns_host, make_query, query, set_name_servers
+from testkit.upstreams import SERVERS, Behavior, Upstream, dns_daemon, dns_host, make_query, query, set_name_servers
 
 NODE, FALLBACK, FALLBACK6 = "10.2.0.1", SERVERS[0], "fd02::51"
 VIP_NAME, EXTERNAL_NAME = "web.marathon.l4lb.thisdcos.directory", "www.upstream.example"
@@ -39,8 +40,8 @@ def fallback(directory):
 
 
 @contextlib.contextmanager
-def serving_daemon(directory, address="127.0.0.1"):
-    with dns_daemon(directory, f'mesos.mode = "poll"\ndns.listen = "{address}"\n') as daemon:
+def serving_daemon(directory, address="127.0.0.1", config=""):
+    with dns_daemon(directory, f'mesos.mode = "poll"\ndns.listen = "{address}"\n{config}') as daemon:
         daemon.wait_until(lambda: query(VIP_NAME, address) == 0, "the name exists")
         daemon.wait_until(rules, "the rules exist")
         yield daemon
@@ -48,8 +49,14 @@ def serving_daemon(directory, address="127.0.0.1"):
 
 @contextlib.contextmanager
 def hung(daemon):
+    """The signal wakes only one thread. The DNS workers keep responding until that thread gets a CPU."""
+    def has_stopped():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # a thread has just ended
+            return all("State:\tT" in path.read_text() for path in pathlib.Path(f"/proc/{daemon.process.pid}/task").glob("*/status"))
+
     daemon.process.send_signal(signal.SIGSTOP)
     try:
+        wait_until(has_stopped, "all threads have stopped")
         yield
     finally:
         daemon.process.send_signal(signal.SIGCONT)
@@ -145,6 +152,16 @@ def test_rules_follow_the_upstreams_and_the_fallbacks(directory, fallback, clien
     assert rules() == ""
 
 
+def test_fallback_serves_while_all_upstreams_fail(directory, fallback, client):
+    with Upstream(SERVERS[1], {EXTERNAL_NAME: ["192.0.2.1"]}, Behavior(rcode=5)) as upstream:
+        with serving_daemon(directory, config=f'dns.upstreams = ["{SERVERS[1]}"]\n') as daemon:
+            original = rules()
+            daemon.wait_until(lambda: query(EXTERNAL_NAME, "127.0.0.1") != 0 and rules() == "", "the rules are removed")
+            assert failures(client, EXTERNAL_NAME) == 0
+            upstream.behavior = Behavior()
+            daemon.wait_until(lambda: rules() == original, "the rules return")
+
+
 def test_bridged_container_with_the_servers_of_the_host(directory, fallback, client):
     container = NamedNamespace()
     try:
@@ -154,6 +171,12 @@ def test_bridged_container_with_the_servers_of_the_host(directory, fallback, cli
         with serving_daemon(directory, NODE) as daemon:
             assert failures_with_slow_daemon(daemon, client, container) == 0
             assert VIP_NAME not in fallback.names
+            config, original = daemon.config_path.read_text(), rules()
+            daemon.reload(config + 'dns.recursion_from = ["10.2.0.0/24"]\n')
+            daemon.wait_until(lambda: "10.2.0.0/24" in rules(), "the rules exclude the container")
+            assert failures(client, EXTERNAL_NAME, container) == 0
+            daemon.reload(config)
+            daemon.wait_until(lambda: rules() == original, "the rules include the container")
             daemon.kill()
             assert failures(client, EXTERNAL_NAME, container) == 0
             run("nft", "--check", "-f", "-", input=sh("nft list ruleset"), check=True)
