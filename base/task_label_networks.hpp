@@ -2,6 +2,7 @@
 
 #include <string_view>
 
+#include "base/policy_labels.hpp"
 #include "base/text.hpp"
 
 /// What a task record states about the policy labels that the daemon applies, because muster-cni
@@ -26,6 +27,19 @@ inline constexpr char kUnknownLabelSuffix = '?';
 inline std::string_view unknown_label_of(std::string_view group) {
   const bool is_label = group.ends_with(kUnknownLabelSuffix) && has_muster_prefix(group);
   return is_label ? group.substr(0, group.size() - 1) : std::string_view{};
+}
+
+/// Returns the key of an unknown label, if a task has no policy labels except for such ones.
+/// Otherwise, returns an empty string.
+inline std::string_view sole_unknown_label(const Labels& labels) {
+  std::string_view unknown;
+  for (const auto& [key, value] : labels) {
+    if (key.starts_with(kAllowLabel) && !value.empty()) return {};
+    if (!key.starts_with(kGroupLabel)) continue;
+    unknown = unknown_label_of(value);
+    if (unknown.empty()) return {};
+  }
+  return unknown;
 }
 
 }  // namespace muster

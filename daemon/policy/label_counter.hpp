@@ -6,6 +6,7 @@
 #include <string>
 
 #include "base/cluster_delta.hpp"
+#include "network/core/policy.hpp"
 
 namespace muster::daemon {
 
@@ -22,13 +23,17 @@ struct PolicyLabelUse {
 class PolicyLabelCounter {
  public:
   void apply(const Change<Task>& change);
-  PolicyLabelUse use(bool is_complete) const;
+  /// An unknown label counts only if its task joins one of the networks of `node`.
+  PolicyLabelUse use(const network::NodeFile& node, bool is_complete) const;
 
  private:
   void count(const Task& task, std::int64_t step);
 
   std::int64_t labeled_tasks_ = 0;
   std::map<std::string, std::int64_t> tasks_by_network_;
+  // The tasks that have only unknown labels. They are not among `labeled_tasks_`.
+  std::map<std::string, std::int64_t> suspects_by_network_;
+  std::map<IpAddress, std::int64_t> suspects_by_address_;
 };
 
 }  // namespace muster::daemon

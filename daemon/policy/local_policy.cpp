@@ -416,7 +416,7 @@ std::vector<std::string> LocalPolicy::unprotected_apps(TimePoint now) const {
             ? "it has no MUSTER_GROUP; set the label"
             : "one of its networks has no valid MUSTER_GROUP, or it started before the "
               "node's upgrade; check its labels and restart it";
-    messages.insert("app " + app_id_of(task) + " is not protected: " + cause);
+    messages.insert("app " + describe_labeled_app(task) + " is not protected: " + cause);
   }
   return {messages.begin(), messages.end()};
 }

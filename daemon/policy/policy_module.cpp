@@ -86,7 +86,8 @@ std::vector<std::string> describe_open_nodes(const std::vector<Member>& members)
   }
   if (nodes.empty()) return {};
   return {"containers on " + some_of(nodes, kMaxListed) +
-          " are open because policy is off there; set policy.mode as on this node"};
+          " are open because policy is off there, and their calls through VIPs and host ports can "
+          "be denied; set policy.mode as on this node"};
 }
 
 }  // namespace
@@ -156,7 +157,8 @@ bool PolicyModule::has_recent_state() const {
 
 /// Mode `auto` stays on after the last label is gone. Nodes that join later then have it off.
 bool PolicyModule::is_needed() const {
-  return runtime_.config.policy.is_always_on() || labels_.use(true).has_labels;
+  return runtime_.config.policy.is_always_on() ||
+         labels_.use(network_.node_file(), true).has_labels;
 }
 
 bool PolicyModule::knows_all_nodes() const {
@@ -297,7 +299,7 @@ void PolicyModule::track_labeled_tasks(const ClusterDelta& delta) {
     if (before && has_group_label(*before->edge_labels)) labeled_apps_.erase(key_of(*before));
     if (after && has_group_label(*after->edge_labels) && after->state == TaskState::running &&
         std::ranges::find_first_of(own, after->agent_addresses) != own.end()) {
-      labeled_apps_.emplace(key_of(*after), app_id_of(*after));
+      labeled_apps_.emplace(key_of(*after), describe_labeled_app(*after));
     }
   }
 }
@@ -306,7 +308,7 @@ void PolicyModule::apply(const ClusterDelta& delta) {
   track_labeled_tasks(delta);
   if (local_) update_enforcer(delta);
   for (const Change<Task>& change : delta.tasks) labels_.apply(change);
-  network_.set_policy_label_use(labels_.use(has_current_state()));
+  network_.set_policy_label_use(labels_.use(network_.node_file(), has_current_state()));
 }
 
 void PolicyModule::update_enforcer(const ClusterDelta& delta) {
@@ -322,7 +324,7 @@ void PolicyModule::update_enforcer(const ClusterDelta& delta) {
 
 void PolicyModule::poll() {
   track_confirmation();
-  network_.set_policy_label_use(labels_.use(has_current_state()));
+  network_.set_policy_label_use(labels_.use(network_.node_file(), has_current_state()));
   if (advertised_mode_ != network_.policy_mode()) advertise();
   if (local_ && (local_->settings.containers_complete != has_current_state() ||
                  local_->settings.has_recent_tasks != has_recent_state() ||

@@ -4,6 +4,7 @@
 
 #include "base/container_network.hpp"
 #include "base/policy_labels.hpp"
+#include "base/problems.hpp"
 #include "base/task_identity.hpp"
 #include "base/task_label_networks.hpp"
 #include "network/core/addresses.hpp"
@@ -73,6 +74,11 @@ std::vector<std::string_view> task_label_networks(const Task& task) {
   });
   if (!is_launching && !has_own_address) return {};
   return {network::kAnyNetwork};
+}
+
+std::string describe_labeled_app(const Task& task) {
+  const std::string_view label = sole_unknown_label(*task.edge_labels);
+  return app_id_of(task) + (label.empty() ? "" : " (unknown label " + in_quotes(label) + ')');
 }
 
 bool combine_tasks(Task& task, const Task& other, const network::NodeNetwork& network,

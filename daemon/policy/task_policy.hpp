@@ -1,6 +1,7 @@
 #pragma once
 
 #include <optional>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -25,6 +26,10 @@ bool is_docker_task(const Task& task, const network::NodeNetwork& network);
 /// Returns the networks in which the task has labels that only the daemon applies. If the record
 /// does not list them, the result is network::kAnyNetwork, unless the task uses the host's network.
 std::vector<std::string_view> task_label_networks(const Task& task);
+
+/// Returns the ID of the task's app for a message. It names an unknown label that counts as the
+/// task's only policy label.
+std::string describe_labeled_app(const Task& task);
 
 /// Adds the ports and labels of another task at the same address in `network`. Returns false if the
 /// labels conflict. Only the tasks of one pod may differ: network labels precede task labels, which

@@ -98,4 +98,20 @@ void add_task_label_networks(std::span<const std::string_view> networks, bool is
   task.edge_labels = labels.empty() ? Shared<Labels>{} : Shared{std::move(labels)};
 }
 
+void drop_unknown_label_on_host_network(Task& task) {
+  if (task.state == TaskState::staging || task.state == TaskState::starting) return;
+  if (!has_group_label(*task.edge_labels) || sole_unknown_label(*task.edge_labels).empty() ||
+      task.edge_labels->contains(kTaskLabelNetworksKey)) {
+    return;
+  }
+  const auto is_of_agent = [&task](const IpAddress& address) {
+    return std::ranges::contains(task.agent_addresses, address);
+  };
+  if (!std::ranges::all_of(task.addresses, is_of_agent)) return;
+  Labels labels = *task.edge_labels;
+  labels.erase(group_key(""));
+  labels.erase(allow_key(""));
+  task.edge_labels = labels.empty() ? Shared<Labels>{} : Shared{std::move(labels)};
+}
+
 }  // namespace muster::mesos

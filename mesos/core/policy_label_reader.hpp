@@ -34,4 +34,8 @@ class PolicyLabelReader {
 void add_task_label_networks(std::span<const std::string_view> networks, bool is_docker,
                              TaskInfo& task);
 
+/// Removes the precaution for an unknown label, once a task whose networks were unknown turns out
+/// to use the host's network.
+void drop_unknown_label_on_host_network(Task& task);
+
 }  // namespace muster::mesos

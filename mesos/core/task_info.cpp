@@ -6,6 +6,7 @@
 #include "base/app_name.hpp"
 #include "base/marathon_id.hpp"
 #include "base/task_identity.hpp"
+#include "mesos/core/policy_label_reader.hpp"
 
 namespace muster::mesos {
 namespace {
@@ -105,6 +106,7 @@ Task make_task(const TaskKey& key, TaskInfo info, const Agent& agent, const Fram
   task.host_ports = std::move(info.host_ports);
   if (task.host_ports.empty() && is_pod_task(key.task)) task.host_ports = declared_host_ports(task);
   task.edge_labels = std::move(info.edge_labels);
+  drop_unknown_label_on_host_network(task);
   task.single = info.single.value_or(false);
   return task;
 }

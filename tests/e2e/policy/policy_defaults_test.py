@@ -53,6 +53,9 @@ def test_first_label_turns_policy_on_and_the_node_remembers_it():
     require_ipv6()
     with PolicyOverlay(2, CONFIG) as overlay:
         first, second = overlay.nodes
+        overlay.master.start_task(task_document("job.1", 1, [], {}, container={"type": "MESOS"}, executor_id={"value": "thermos-1"},
+                                                labels={"labels": labels({"MUSTER_ENV": "prod"})}))
+        wait_until(lambda: any(task["id"] == "job.1" for task in first.get("/v1/tasks")), "node 1 has a host-network task with an unknown label")
         plain, other = overlay.launch(first, "plain"), overlay.launch(second, "other")
         assert verdicts(other, plain) == {ALLOWED} and modes(overlay) == ["off", "off"]
         assert not [node for node in overlay.nodes if "muster_policy" in node.ruleset()]
@@ -183,6 +186,15 @@ def test_new_container_is_closed_while_a_labeled_task_waits(site, is_docker, pla
     wait_until(lambda: "/db" not in problems(site.node), "the problem ends", interval=0.25)
     site.stage("next", is_docker=is_docker, **{place: DB_LABELS})
     assert [verdicts(site.other, server) for server in (plain, unreported, running)] == [{ALLOWED}] * 3
+
+
+def test_running_docker_container_keeps_all_of_its_addresses(site):
+    running = site.start_container(True)
+    addresses = [*running.addresses(), "9.0.1.250", f"{DOCKER_PREFIX6}fa", f"{DOCKER_PREFIX6}fb"]
+    running.host.ip(f"address add {addresses[2]}/25 dev eth0", *(f"address add {address}/121 dev eth0 nodad" for address in addresses[3:]))
+    site.stage("db", task_labels=DB_LABELS)
+    site.wait_for_task_labels(["dcos"])
+    assert [connect_tcp(site.other, address, 80) for address in addresses] == [ALLOWED] * 5
 
 
 def test_other_waiting_tasks_close_nothing(site):

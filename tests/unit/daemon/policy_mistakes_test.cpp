@@ -70,14 +70,7 @@ Task parse_app(const LabeledApp& app, bool is_on_overlay = true) {
   return snapshot->observation.tasks.at(0);
 }
 
-PolicyLabelUse use_of(const Task& task) {
-  PolicyLabelCounter counter;
-  counter.apply(testing::added(task));
-  return counter.use(true);
-}
-
-/// Returns the file of a node with the default configuration, whose cluster has only this task.
-network::NodeFile default_node(const Task& task) {
+network::NodeFile overlay_node() {
   network::NodeFile node;
   node.networks.push_back({.name = "dcos",
                            .cluster = *Prefix::parse("9.0.0.0/8"),
@@ -86,6 +79,18 @@ network::NodeFile default_node(const Task& task) {
                            .subnet6 = {},
                            .docker = true,
                            .name_server = {}});
+  return node;
+}
+
+PolicyLabelUse use_of(const Task& task) {
+  PolicyLabelCounter counter;
+  counter.apply(testing::added(task));
+  return counter.use(overlay_node(), true);
+}
+
+/// Returns the file of a node with the default configuration, whose cluster has only this task.
+network::NodeFile default_node(const Task& task) {
+  network::NodeFile node = overlay_node();
   set_policy_settings(Config{}, use_of(task), {}, node);
   return node;
 }
@@ -263,6 +268,29 @@ TEST_CASE("an unknown label that cannot be a policy label changes nothing") {
   app.task.emplace("MUSTER_TEAM", "ops-1");
   CHECK(admitted_connections(app) == before);
   CHECK_FALSE(use_of(parse_app({.task = {{"MUSTER_TEAM", "ops-1"}}}, false)).has_labels);
+}
+
+TEST_CASE("an unknown label of a task with an executor counts only in the overlay") {
+  const auto parse = [](std::string_view state, const std::string& address) {
+    const std::string network = R"({"ip_addresses":[{"ip_address":")" + address + R"("}]})";
+    const auto snapshot = mesos::parse_state(mesos::testing::state_v0(
+        mesos::testing::task_v0({.state = state,
+                                 .networks = network,
+                                 .labels = R"({"key":"MUSTER_ENV","value":"prod"})",
+                                 .extra = R"(,"executor_id":"thermos-1")"})));
+    REQUIRE(snapshot.has_value());
+    return snapshot->observation.tasks.at(0);
+  };
+  const PolicyLabelUse launching = use_of(parse("TASK_STAGING", "10.0.0.1"));
+  CHECK_FALSE(launching.has_labels);
+  CHECK(launching.task_label_networks.contains("*"));  // for a node whose policy is on
+  CHECK_FALSE(has_group_label(*parse("TASK_RUNNING", "10.0.0.1").edge_labels));
+  const Task bridged = parse("TASK_RUNNING", "172.17.0.2");
+  CHECK_FALSE(use_of(bridged).has_labels);
+  CHECK(describe_labeled_app(bridged).contains("MUSTER_ENV"));
+  CHECK(use_of(parse("TASK_RUNNING", "9.0.1.2")).has_labels);
+  CHECK_FALSE(
+      use_of(parse_app({.kind = AppKind::pod, .pod = {{"MUSTER_ENV", "prod"}}}, false)).has_labels);
 }
 
 TEST_CASE("only the labels that muster-cni does not see count as task labels") {
