@@ -67,9 +67,11 @@ void Checks::apply(Entry& entry, const RecordWrite& write, Changes& changes) {
   Marathon& marathon = entry.second;
   if (write.key.kind == RecordKind::watcher) {
     if (!write.value) {
-      marathon.watcher = {};
+      marathon.watcher = marathon.connection.watcher;
+      marathon.has_app_list = false;
     } else if (auto watcher = decode_watcher(write.key, *write.value)) {
       marathon.watcher = std::move(*watcher);
+      marathon.has_app_list = true;
     } else {
       reject(watcher.error());
     }
@@ -104,6 +106,7 @@ void Checks::apply_status(Entry& entry, const RecordWrite& write) {
     auto record = write.value ? decode_connection(write.key, *write.value) : ConnectionRecord{};
     if (!record) return reject(record.error());
     marathon.connection = std::move(*record);
+    if (!marathon.has_app_list) marathon.watcher = marathon.connection.watcher;
   } else if (write.key.kind == RecordKind::marathon_app_status) {
     const std::string prefix = task_prefix(std::string_view{write.key.id});
     if (!write.value) return put_app_status(marathon, prefix, std::nullopt);
@@ -205,7 +208,9 @@ void Checks::update_validity(Entry& entry, TimePoint now, Changes& changes) {
     marathon.gone_since = now;
   }
   marathon.watched = !marathon.gone_since || now < *marathon.gone_since + kGrace;
-  const bool results_valid = marathon.watched || configured_;
+  // A configured node may not list a Marathon that was discovered.
+  const bool is_discovered = !marathon.has_app_list && marathon.watcher != WatcherRecord{};
+  const bool results_valid = marathon.watched || (configured_ && !is_discovered);
   if (results_valid == marathon.results_valid) return;
   marathon.results_valid = results_valid;
   for (const auto& [id, task] : marathon.tasks) add_change(entry, id, changes);
@@ -287,7 +292,7 @@ void Checks::set_self(NodeId self, std::uint32_t epoch) {
   for (Entry& entry : marathons_) {
     if (!entry.second.own) continue;
     entry.second.watcher = {self_.str(), epoch_};
-    write(entry, watcher_key(), entry.second.watcher);
+    if (entry.second.has_app_list) write(entry, watcher_key(), entry.second.watcher);
     put_connection(entry, entry.second.connection.connection);
   }
 }
@@ -300,7 +305,13 @@ bool Checks::take_over(Entry& entry, bool snapshot) {
   marathon.own = true;
   marathon.watcher = {self_.str(), epoch_};
   if (!self_.empty()) pending_writes_.take.push_back(marathon_shard(entry.first));
-  write(entry, watcher_key(), marathon.watcher);
+  marathon.has_app_list = !is_discovering_;
+  if (marathon.has_app_list) {
+    write(entry, watcher_key(), marathon.watcher);
+  } else {
+    write_deletion(entry, watcher_key());
+    put_connection(entry, {});
+  }
   return true;
 }
 
@@ -422,7 +433,7 @@ RecordWrite Checks::read(const Entry& entry, const RecordKey& key) const {
   const auto put = [&out](auto encoded) {
     if (encoded) out.value = std::move(*encoded);
   };
-  if (key == watcher_key()) put(encode(marathon.watcher));
+  if (key == watcher_key() && marathon.has_app_list) put(encode(marathon.watcher));
   if (key == connection_key()) put(encode(marathon.connection));
   if (key.kind == RecordKind::marathon_app_status) {
     const auto status = marathon.app_statuses.find(task_prefix(std::string_view{key.id}));

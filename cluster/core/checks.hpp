@@ -12,6 +12,10 @@
 //
 // A watcher continues until its successor has taken over the shard, so electing a node that cannot
 // reach Marathon does no harm.
+//
+// A discovered Marathon provides no app definitions. Its shard names the watcher only in the
+// connection record, because a watcher record tells the ingress that unlisted apps were deleted.
+// Release 0.9.0 therefore sees no watcher, and ignores the results after kGrace.
 
 #include <cstddef>
 #include <cstdint>
@@ -60,6 +64,7 @@ class Checks {
     std::set<TaskId> restored;  // results from disk that no watcher has confirmed
     std::optional<TimePoint> restored_until;
     ConnectionRecord connection;
+    bool has_app_list = false;  // the shard has a watcher record, so `apps` is complete
     bool own = false;           // this node is the watcher
     bool watched = true;        // the watcher is alive, or left less than kGrace ago
     bool results_valid = true;  // it is watched, or a node is configured to take over
@@ -88,6 +93,8 @@ class Checks {
 
   /// Sets whether this node is the elected watcher, which takes over the Marathon shards.
   void elect(bool elected) { elected_ = elected; }
+  /// Declares that observe() gets the updates of discovered Marathons, which list no definitions.
+  void set_discovering() { is_discovering_ = true; }
   /// Returns true if this node must query Marathon: it is elected, or no successor has taken over
   /// yet.
   bool is_watching() const;
@@ -149,6 +156,7 @@ class Checks {
   std::uint32_t epoch_ = 0;
   bool elected_ = false;
   bool configured_ = false;
+  bool is_discovering_ = false;
   bool needs_saving_ = false;
   std::map<std::string, std::uint32_t> alive_;  // the epochs of live nodes, by ID
   std::map<FrameworkId, Marathon> marathons_;

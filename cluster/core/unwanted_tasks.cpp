@@ -50,6 +50,7 @@ std::vector<TaskKey> UnwantedTasks::find(const Table& view, const Checks& checks
     const auto found = checks.marathons().find(key.framework);
     if (found == checks.marathons().end() || !found->second.is_connected()) continue;
     const Checks::Marathon& marathon = found->second;
+    if (!marathon.has_app_list) continue;
     const std::string_view prefix = task_prefix(key.task);
     const MarathonAppStatus* const app = marathon.find_app_status(prefix);
     if (marathon.deleted_apps.contains(prefix)) {

@@ -33,7 +33,9 @@ MarathonDiscovery::MarathonDiscovery(Context context, marathon::Client::Cluster 
                [this](const MarathonUpdate& update) {
                  context_.deliver(context_.checks.observe(update, Clock::now()));
                },
-               add_discovery_callbacks(std::move(cluster))} {}
+               add_discovery_callbacks(std::move(cluster))} {
+  context_.checks.set_discovering();
+}
 
 marathon::Client::Cluster MarathonDiscovery::add_discovery_callbacks(
     marathon::Client::Cluster cluster) const {
@@ -50,7 +52,7 @@ void MarathonDiscovery::poll(const Role& role, TaskGroup& tasks) {
   const bool follows = context_.runtime.config.marathon.discovers && role.is_publisher &&
                        !role.is_configured && context_.observer != nullptr;
   context_.checks.elect(follows);
-  withdraw_stale_results(role, now);
+  withdraw_stale_results(now);
   if (context_.checks.take_wants_snapshot(now)) {
     for (const auto& [framework, url] : clients_.urls()) clients_.reset(framework);
   }
@@ -77,22 +79,15 @@ marathon::DiscoveredClients::Urls MarathonDiscovery::select_urls() const {
   return urls;
 }
 
-/// The task results of a departed watcher expire on each node, but its app definitions would
-/// override the labels of new tasks indefinitely. The publisher therefore deletes them. So does the
-/// former watcher after its restart, in case the publisher runs release 0.9.0.
-void MarathonDiscovery::withdraw_stale_results(const Role& role, TimePoint now) {
+/// The results of a departed watcher need no deletion, because they expire on each node.
+void MarathonDiscovery::withdraw_stale_results(TimePoint now) {
   std::vector<FrameworkId> stale;
   for (const auto& [framework, marathon] : context_.checks.marathons()) {
-    if (marathon.own) {
-      if (expiry_.is_expired(framework, clients_.last_contact(framework), now)) {
-        stale.push_back(framework);
-      }
-      continue;
+    if (!marathon.own) {
+      expiry_.forget(framework);
+    } else if (expiry_.is_expired(framework, clients_.last_contact(framework), now)) {
+      stale.push_back(framework);
     }
-    expiry_.forget(framework);
-    const std::string& watcher = marathon.watcher.node;
-    const bool is_responsible = role.is_publisher || watcher == role.self.str();
-    if (!marathon.results_valid && !watcher.empty() && is_responsible) stale.push_back(framework);
   }
   for (const FrameworkId& framework : stale) {
     spdlog::info("Marathon: discarding the outdated results of framework {}", framework.str());
@@ -100,15 +95,6 @@ void MarathonDiscovery::withdraw_stale_results(const Role& role, TimePoint now) 
     clients_.reset(framework);
     context_.deliver(context_.checks.withdraw(framework));
   }
-}
-
-bool MarathonDiscovery::resign() {
-  std::vector<FrameworkId> owned;
-  for (const auto& [framework, marathon] : context_.checks.marathons()) {
-    if (marathon.own) owned.push_back(framework);
-  }
-  for (const FrameworkId& framework : owned) context_.checks.withdraw(framework);
-  return !owned.empty();
 }
 
 bool MarathonDiscovery::is_master_local() const {

@@ -14,7 +14,7 @@ namespace muster::daemon {
 class ClusterState;
 
 /// Follows the Marathons that Mesos reports, on a node without `marathon.urls`, and withdraws their
-/// results once no node updates them.
+/// results once it no longer updates them.
 class MarathonDiscovery {
  public:
   struct Context {
@@ -27,16 +27,12 @@ class MarathonDiscovery {
   struct Role {
     bool is_publisher = false;   // true without gossip
     bool is_configured = false;  // some member has `marathon.urls`
-    NodeId self;                 // empty if other nodes reject this node's records
   };
 
   MarathonDiscovery(Context context, marathon::Client::Cluster cluster);
 
   /// Call this once a second, from a child of `tasks`.
   void poll(const Role& role, TaskGroup& tasks);
-  /// Deletes this node's records for a shutdown, without updating its own view. Returns false if
-  /// there are none.
-  bool resign();
 
   marathon::DiscoveredClients& clients() noexcept { return clients_; }
   const marathon::DiscoveredClients& clients() const noexcept { return clients_; }
@@ -44,7 +40,7 @@ class MarathonDiscovery {
  private:
   marathon::Client::Cluster add_discovery_callbacks(marathon::Client::Cluster cluster) const;
   marathon::DiscoveredClients::Urls select_urls() const;
-  void withdraw_stale_results(const Role& role, TimePoint now);
+  void withdraw_stale_results(TimePoint now);
   bool is_master_local() const;
 
   Context context_;

@@ -4,7 +4,6 @@
 #include <chrono>
 #include <set>
 #include <spdlog/spdlog.h>
-#include <thread>
 #include <utility>
 
 #include "base/io/periodic.hpp"
@@ -22,8 +21,6 @@ namespace {
 constexpr Duration kHoldCheckInterval{1'000};  // precise enough for timeouts of 10 s and more
 /// Each search for unwanted tasks scans the apps of all unreachable tasks.
 constexpr Duration kUnwantedCheckInterval{500};
-/// Lets the gossip thread replicate the last records, because its shutdown does not wait for them.
-constexpr Duration kFinalReplicationTime{1'000};
 constexpr std::size_t kMaxSavedResultsBytes = std::size_t{256} << 20;
 
 std::int64_t current_unix_time() {
@@ -108,23 +105,9 @@ void MarathonModule::poll_discovery() {
   if (discovery_ == nullptr) return;
   if (!gossip_.enabled()) update({});  // otherwise the gossip module calls it
   const bool may_write = gossip_.signing_error().empty();
-  discovery_->poll({.is_publisher = may_write && !gossip_.is_follower(),
-                    .is_configured = status_.configured,
-                    .self = may_write ? gossip_.self() : NodeId{}},
-                   *tasks_);
-}
-
-/// Release 0.9.0 keeps the app definitions of a departed watcher indefinitely. During a rollback,
-/// the next publisher may run that release, so the records must leave with this node.
-void MarathonModule::stop() {
-  const gossip::MemberList members = gossip_.advertised_members();
-  const bool has_older_member = std::ranges::any_of(*members, [](const Member& member) {
-    return member.status == MemberStatus::alive &&
-           member.tag(kVersionTag).value_or("").starts_with("0.9.");
-  });
-  if (discovery_ == nullptr || !has_older_member || !discovery_->resign()) return;
-  gossip_.write(checks_.take_own());
-  std::this_thread::sleep_for(kFinalReplicationTime);
+  discovery_->poll(
+      {.is_publisher = may_write && !gossip_.is_follower(), .is_configured = status_.configured},
+      *tasks_);
 }
 
 /// Deletes the records of each Marathon that `marathon.urls` no longer lists, because its results
@@ -134,14 +117,20 @@ void MarathonModule::clear_removed_marathons() {
   std::set<FrameworkId> listed;
   for (const auto& server : client_->status().servers) listed.insert(server.framework);
   if (listed.contains(FrameworkId{})) return;
+  std::vector<FrameworkId> discovered;
   for (const auto& [framework, marathon] : checks_.marathons()) {
     const bool has_other_watcher = !marathon.own && !marathon.gone_since;
     if (listed.contains(framework) || has_other_watcher || !is_in_use(marathon)) continue;
+    if (!marathon.has_app_list) {  // an empty snapshot would declare all of its apps deleted
+      discovered.push_back(framework);
+      continue;
+    }
     MarathonUpdate empty;
     empty.framework = framework;
     empty.snapshot = true;
     deliver(checks_.observe(empty, Clock::now()));
   }
+  for (const FrameworkId& framework : discovered) deliver(checks_.withdraw(framework));
 }
 
 void MarathonModule::restore_results() {
@@ -374,9 +363,7 @@ std::map<std::string, std::optional<std::uint32_t>> MarathonModule::instance_cou
 
 bool MarathonModule::has_app_list(const FrameworkId& framework) const {
   const auto marathon = checks_.marathons().find(framework);
-  if (marathon == checks_.marathons().end()) return false;
-  // Results that were restored from disk come without a watcher, and without the apps.
-  return marathon->second.own || marathon->second.watcher != cluster::WatcherRecord{};
+  return marathon != checks_.marathons().end() && marathon->second.has_app_list;
 }
 
 std::optional<std::size_t> MarathonModule::configured_instances(

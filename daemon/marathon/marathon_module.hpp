@@ -32,8 +32,6 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
                  const mesos::Observer* observer);
 
   void start(TaskGroup& tasks) override;
-  /// Call this after the control thread has stopped, and before GossipModule::stop().
-  void stop();
   void poll() override;
   void add_status(api::Status& status, TimePoint now) const override;
   void check_health(HealthReport& report) override;

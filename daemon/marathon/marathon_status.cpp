@@ -58,13 +58,14 @@ api::MarathonStatus marathon_status(const MarathonStatus& status, const cluster:
         marathon.tasks, [](const auto& task) { return task.second.health != Health::unchecked; });
     const std::string polling_reason =
         marathon.has_status() ? marathon.connection.connection.polling_reason : std::string{};
-    marathons.push_back({.framework_id = id.str(),
-                         .framework = framework == nullptr ? "" : framework->name,
-                         .asked_by = watcher_name(marathon, members),
-                         .apps = marathon.apps.size(),
-                         .checked_tasks = static_cast<std::size_t>(checked),
-                         .unhealthy_tasks = static_cast<std::size_t>(unhealthy),
-                         .polling_reason = polling_reason});
+    marathons.push_back(
+        {.framework_id = id.str(),
+         .framework = framework == nullptr ? "" : framework->name,
+         .asked_by = watcher_name(marathon, members),
+         .apps = marathon.has_app_list ? marathon.apps.size() : marathon.app_statuses.size(),
+         .checked_tasks = static_cast<std::size_t>(checked),
+         .unhealthy_tasks = static_cast<std::size_t>(unhealthy),
+         .polling_reason = polling_reason});
   }
   return {.wanted = status.configured,
           .answered =
@@ -87,8 +88,8 @@ void check_marathon(const MarathonStatus& status, HealthReport& report) {
            " is unreachable, so its health check results are stale" + reason_suffix(status.error);
   }
   if (text.empty()) return;
-  const bool is_rejected = !status.access_error.empty() ||
-                           (!status.reachable && status.error.find(": 401: ") != std::string::npos);
+  const bool is_rejected =
+      !status.access_error.empty() || (!status.reachable && status.error.contains(": 401: "));
   report.warn("marathon", std::move(text), is_rejected ? Gate::closed : Gate::open);
 }
 

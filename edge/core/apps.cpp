@@ -231,8 +231,7 @@ void Apps::update_apps(const std::set<Key>& keys, std::set<std::string> stale) {
 bool Apps::review(App& app, const ScheduledApp& scheduled, bool marathon_known,
                   std::chrono::sys_seconds now) const {
   if (scheduled.definition != nullptr) {
-    if (app.suspended == scheduled.suspended && *app.source->app == *scheduled.definition &&
-        !app.empty_since) {
+    if (app.suspended == scheduled.suspended && *app.source->app == *scheduled.definition) {
       return false;
     }
     Task source = *app.source;
@@ -242,12 +241,7 @@ bool Apps::review(App& app, const ScheduledApp& scheduled, bool marathon_known,
     app.empty_since.reset();
     return true;
   }
-  // The definitions of a discovered Marathon have no service ports. They are withdrawn during its
-  // outages, which does not mean that the app was deleted.
-  const bool is_withdrawn =
-      marathon_known && !scheduled.has_app_list && app.source->app->service_ports.empty();
-  const bool from_marathon =
-      (app.source->app && !is_withdrawn) || is_deleted(*app.source, scheduled);
+  const bool from_marathon = app.source->app || is_deleted(*app.source, scheduled);
   // A step of the clock to the past restarts the timeout.
   if (!from_marathon && (!app.empty_since || *app.empty_since > now)) {
     app.empty_since = now;
@@ -306,9 +300,8 @@ void Apps::restore(std::vector<EmptyApp> apps) {
 
 void Apps::add_suspended_app(const FrameworkId& framework, const MarathonApp& definition) {
   const Key key{framework, definition.id};
-  // Without tasks and service ports, the app's ports are unknown and every label would be an error.
   if (apps_.contains(key) || empty_apps_.size() >= kMaxEmptyApps ||
-      !has_edge_labels(definition.labels) || definition.service_ports.empty()) {
+      !has_edge_labels(definition.labels)) {
     return;
   }
   Task source;

@@ -38,7 +38,7 @@ class AppReader {
  public:
   AppReader(dom::object json, Problems& problems) : json_{json}, problems_{problems} {}
 
-  std::optional<App> read(ServicePorts ports) {
+  std::optional<App> read() {
     const std::string_view id = text_of(json_, "id");
     if (id.size() < 2 || id.front() != '/') {
       problems_.add("app", "unidentified app",
@@ -48,7 +48,7 @@ class AppReader {
     app_.definition.id = id;
     app_.version = Version{time_of(json_, "version")};
     read_labels();
-    if (ports == ServicePorts::keep) read_service_ports();
+    read_service_ports();
     read_checks();
     read_instances();
     read_readiness();
@@ -269,7 +269,7 @@ class AppReader {
   std::map<std::string_view, bool> ready_;  // readiness results by task ID
 };
 
-void read_app(std::string_view json, ServicePorts ports, JsonReader& reader, Apps& out) {
+void read_app(std::string_view json, JsonReader& reader, Apps& out) {
   const auto element = reader.read(json);
   dom::object object;
   if (!element || element->get(object) != simdjson::SUCCESS) {
@@ -277,7 +277,7 @@ void read_app(std::string_view json, ServicePorts ports, JsonReader& reader, App
                      "ignored: expected a JSON object, got " + in_quotes(json));
     return;
   }
-  if (auto app = AppReader{object, out.problems}.read(ports)) out.list.push_back(std::move(*app));
+  if (auto app = AppReader{object, out.problems}.read()) out.list.push_back(std::move(*app));
 }
 
 /// Describes an entry of the launch queue. Marathon summarizes the offers since version 1.4.
@@ -331,24 +331,22 @@ Result<Info, ParseError> parse_info(std::string_view json) {
   return out;
 }
 
-Result<Apps, ParseError> parse_apps(std::string_view json, ServicePorts ports) {
+Result<Apps, ParseError> parse_apps(std::string_view json) {
   const auto all = member(json, "apps");
   if (!all) return all.error();
   Apps out;
   JsonReader reader;
   JsonScan scan{*all};
-  if (!scan.array([&] { read_app(scan.skip(), ports, reader, out); })) {
-    return ParseError::unexpected_shape;
-  }
+  if (!scan.array([&] { read_app(scan.skip(), reader, out); })) return ParseError::unexpected_shape;
   return out;
 }
 
-Result<Apps, ParseError> parse_app(std::string_view json, ServicePorts ports) {
+Result<Apps, ParseError> parse_app(std::string_view json) {
   const auto one = member(json, "app");
   if (!one) return one.error();
   Apps out;
   JsonReader reader;
-  read_app(*one, ports, reader, out);
+  read_app(*one, reader, out);
   return out;
 }
 
@@ -368,7 +366,7 @@ std::optional<std::map<std::string, std::string>> parse_queue(std::string_view j
 
 bool is_app_not_found(std::string_view json) {
   const auto message = member(json, "message");
-  return message && message->find("does not exist") != std::string_view::npos;
+  return message && message->contains("does not exist");
 }
 
 }  // namespace muster::marathon

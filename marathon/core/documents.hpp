@@ -87,14 +87,11 @@ struct Apps {
   Problems problems;
 };
 
-/// Dropping an app's service ports also omits the HAPROXY_{n}_MODE labels that its checks imply.
-enum class ServicePorts : std::uint8_t { keep, drop };
-
 Result<Info, ParseError> parse_info(std::string_view json);
 /// Parses the response to /v2/apps.
-Result<Apps, ParseError> parse_apps(std::string_view json, ServicePorts ports = ServicePorts::keep);
+Result<Apps, ParseError> parse_apps(std::string_view json);
 /// Parses the response to /v2/apps/{id}. The list is empty if the app is invalid.
-Result<Apps, ParseError> parse_app(std::string_view json, ServicePorts ports = ServicePorts::keep);
+Result<Apps, ParseError> parse_app(std::string_view json);
 /// Parses the response to /v2/queue. Returns why each listed app waits for a launch, if it is
 /// known. Returns nothing for an invalid response.
 std::optional<std::map<std::string, std::string>> parse_queue(std::string_view json);

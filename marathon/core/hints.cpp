@@ -56,15 +56,13 @@ bool is_app_id(std::string_view id) noexcept {
            c == '.' || c == '_' || c == '/';
   };
   return id.size() > 1 && id.size() <= kMaxAppId && id.front() == '/' && id.back() != '/' &&
-         id.find("//") == std::string_view::npos && id.find("/.") == std::string_view::npos &&
-         std::all_of(id.begin(), id.end(), is_allowed);
+         !id.contains("//") && !id.contains("/.") && std::all_of(id.begin(), id.end(), is_allowed);
 }
 
 bool has_reserved_segment(std::string_view id) {
   const std::string path = std::string{id} + '/';
-  return std::ranges::any_of(
-      std::array{"/tasks/", "/versions/", "/restart/"},
-      [&path](const char* segment) { return path.find(segment) != std::string::npos; });
+  return std::ranges::any_of(std::array{"/tasks/", "/versions/", "/restart/"},
+                             [&path](const char* segment) { return path.contains(segment); });
 }
 
 Hint parse_hint(const SseEvent& event) {

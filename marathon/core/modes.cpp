@@ -43,7 +43,7 @@ void add_modes(const std::vector<PortCheck>& checks, MarathonApp& app) {
     std::size_t index = 0;
     if (std::from_chars(text.data(), text.data() + text.size(), index).ec != std::errc{}) continue;
     const PortCheck* const check = check_of(checks, index);
-    if (check == nullptr || check->protocol.find("HTTP") == std::string_view::npos) continue;
+    if (check == nullptr || !check->protocol.contains("HTTP")) continue;
     if (mode != app.labels.end()) app.labels.erase(mode);
     app.labels[prefix + "MODE"] = "http";
   }

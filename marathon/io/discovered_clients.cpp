@@ -36,6 +36,9 @@ DiscoveredClients::DiscoveredClients(asio::any_io_executor control, asio::thread
   options_.access = {};
   on_update_ = [publish = std::move(on_update)](MarathonUpdate update) {
     for (CheckedTask& task : update.tasks) task = to_last_resort(std::move(task));
+    // The operator has not opted in, so labels and instance counts must not change routes.
+    update.apps.clear();
+    for (MarathonAppStatus& status : update.app_statuses) status.instances.reset();
     if (update.connection && !update.connection->polling_reason.empty()) {
       // The client's reason contains the URL, which must not be replicated.
       update.connection->polling_reason = "the event stream is unusable";

@@ -13,7 +13,8 @@
 namespace muster::marathon {
 
 /// Runs one Client for each discovered Marathon, so that no framework can disturb the client of
-/// another. The updates list failing tasks as last resorts. Control thread only.
+/// another. The updates list failing tasks as last resorts, and have no app definitions or instance
+/// counts. Control thread only.
 ///
 /// The clients export no metrics, because an unusable Marathon must not fire alerts.
 class DiscoveredClients {

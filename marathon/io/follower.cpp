@@ -34,8 +34,8 @@ struct ParsedApps {
 };
 
 ParsedApps apply_response(HealthTracker& tracker, const std::string& app, std::string_view body,
-                          bool interrupted, ServicePorts ports) {
-  auto apps = app.empty() ? parse_apps(body, ports) : parse_app(body, ports);
+                          bool interrupted) {
+  auto apps = app.empty() ? parse_apps(body) : parse_app(body);
   if (!apps) return {.error = "the response is " + std::string{to_string(apps.error())}};
   ParsedApps out{.problems = std::move(apps->problems)};
   if (app.empty()) {
@@ -298,11 +298,10 @@ asio::awaitable<Follower::Response> Follower::fetch_apps(Marathon& marathon, std
     marathon.tracker.end_deployment(std::move(id), outcome);
   }
   const bool small = answer.body.size() <= kMaxInlineResponse;
-  // Service ports would open listeners and change routes that the operator has not asked for.
-  const ServicePorts ports = is_discovered() ? ServicePorts::drop : ServicePorts::keep;
   auto work = [&tracker = marathon.tracker, app, body = std::move(answer.body),
-               interrupted = interrupted_,
-               ports] { return apply_response(tracker, app, body, interrupted, ports); };
+               interrupted = interrupted_] {
+    return apply_response(tracker, app, body, interrupted);
+  };
   ParsedApps parsed;
   if (small) {
     parsed = work();

@@ -2,8 +2,10 @@
 
 import collections
 import contextlib
+import json
 import subprocess
 import sys
+import time
 import urllib.parse
 
 import pytest
@@ -89,19 +91,33 @@ def test_failing_task_gets_no_connection_while_another_one_works(directory):
         assert tasks_with_traffic(cluster, 1) == {failing, *others}
 
 
-def test_ingress_avoids_the_failing_task_and_opens_no_service_port(directory):
+def test_ingress_avoids_the_failing_task_and_ignores_the_app_definitions(directory):
     def responses():
         return cluster.output(2, "curl", "-s", "-m", "20", "-w", "%{http_code}\n", "-H", "Host: www.example.org", *["http://10.66.0.1/"] * 12)
+
+    def status_of(path):
+        return cluster.output(2, "curl", "-s", "-m", "20", "-o", "/dev/null", "-w", "%{http_code}", "-H", "Host: www.example.org",
+                              f"http://10.66.0.1{path}").strip()
 
     require_programs("haproxy")
     web = web_app(directory) | {"labels": {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "www.example.org"}}
     web["portDefinitions"][0]["port"] = 10000
-    with Cluster([web], nodes=2, options=["--edge"], discovery=True) as cluster:
+    api = app("/api", 1, labels=web["labels"] | {"HAPROXY_0_PATH": "/api"})
+    with Cluster([web, api], nodes=2, options=["--edge"], discovery=True) as cluster:
         cluster.wait_for_backends(3)
         failing, *others = task_ids(cluster)
         (directory / failing).unlink()
         wait_until(lambda: failing not in (text := responses()) and all(task in text for task in others), detail=responses)
         assert cluster.run(2, "curl", "-s", "-m", "20", "http://10.66.0.1:10000/").returncode == CURL_EMPTY_REPLY
+
+        wait_until(lambda: status_of("/api") == "200")
+        stuck = {"cmd": "exec sleep 999", "labels": web["labels"] | {"HAPROXY_0_VHOST": "new.example.org"},
+                 "upgradeStrategy": {"minimumHealthCapacity": 1, "maximumOverCapacity": 1}}
+        cluster.run(1, "curl", "-sf", "-X", "PUT", "-d", json.dumps(stuck), "http://10.66.0.250:8080/v2/apps/web", check=True)
+        cluster.dev("remove", "/api")
+        wait_until(lambda: len(task_ids(cluster)) > 3 and not cluster.tasks("/api"))
+        time.sleep(3)  # the ingress reviews its apps without tasks periodically
+        assert (status_of("/"), status_of("/api")) == ("200", "503")
 
 
 @pytest.mark.parametrize("needs_password", [False, True], ids=["open", "password"])

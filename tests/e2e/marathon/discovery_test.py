@@ -194,21 +194,16 @@ def test_publisher_shares_results_until_a_member_has_urls(stack, directory, mara
     assert nodes.status(1)["marathon"]["servers"] == [] and health(publisher) == configured
 
 
-@pytest.mark.parametrize("crashes", [False, True], ids=["stop", "crash"])
-def test_last_release_keeps_no_app_of_a_departed_publisher(stack, directory, master, crashes):
-    def idle_app_status():
-        return request("http://127.0.0.2:61421/v1/diagnosis/app?app=/idle")[0]
-
+def test_no_node_learns_app_definitions_and_the_last_release_ignores_the_results(stack, directory, master):
     nodes = Nodes(directory, stack)
     nodes.start(1, master, [])
     wait_for_health(RESULTS, nodes.daemons[1])
     nodes.start(2, master, [1], program=require_release() / "muster")
-    wait_for_health(RESULTS, nodes.daemons[2])
-    wait_until(lambda: idle_app_status() == 200)
-    if crashes:
-        nodes.daemons[1].kill()
-        nodes.start(1, master, [2], observer="no")
-    else:
-        nodes.stop(1)
-    wait_until(lambda: idle_app_status() == 404, "the app definitions are deleted")
+    nodes.start(3, master, [1], observer="no")
+    wait_for_health(RESULTS, nodes.daemons[3])
+    time.sleep(12)  # without a watcher, results expire after Checks::kGrace
+    # If it kept the results, its ingress would also conclude that all apps were deleted.
     wait_for_health(NO_RESULTS, nodes.daemons[2])
+    assert health(nodes.daemons[3]) == RESULTS
+    for node in nodes.daemons:
+        assert request(f"http://127.0.0.{node}:61421/v1/diagnosis/app?app=/idle")[0] == 404

@@ -124,6 +124,39 @@ TEST_CASE("any node can withdraw a Marathon's records, and a later snapshot rest
   CHECK(nodes.replicate(nodes.a, nodes.b) == Checks::Changes{{key("two"), Health::pending}});
 }
 
+TEST_CASE("a discovered Marathon's results apply without a watcher record or a list of apps") {
+  Pair nodes;
+  nodes.b.elect(true);
+  nodes.b.observe(snapshot({}), kStart);
+  nodes.replicate(nodes.b, nodes.a);
+  REQUIRE(nodes.a.marathons().at(kMarathon).has_app_list);
+
+  MarathonUpdate update = snapshot({checked("two", Health::pending)});
+  update.apps.clear();
+  nodes.a.set_discovering();
+  nodes.a.elect(true);
+  nodes.a.observe(update, kStart);
+  nodes.a.set_self(NodeId{"a"}, 2);
+  const OwnShards own = nodes.a.take_own();
+  for (const RecordWrite& write : own.writes)
+    CHECK_FALSE((write.key == watcher_key() && write.value));
+  nodes.b.lost(marathon_shard(kMarathon), kStart);
+  nodes.b.set_members(std::vector{member("a", MemberStatus::alive, 2)}, kStart);
+  nodes.b.receive(own.writes, kStart);
+  const TimePoint later = kStart + 2 * Checks::kGrace;
+  for (Checks* node : {&nodes.a, &nodes.b}) {
+    node->on_timer(later);
+    CHECK(node->find(key("two")) != nullptr);
+    CHECK_FALSE(node->marathons().at(kMarathon).has_app_list);
+    CHECK(node->marathons().at(kMarathon).apps.empty());
+  }
+
+  nodes.b.set_configured(true);
+  nodes.b.set_members(std::vector{member("a", MemberStatus::alive, 3)}, later);
+  CHECK(nodes.b.on_timer(later + Checks::kGrace) ==
+        Checks::Changes{{key("two"), Health::unchecked}});
+}
+
 TEST_CASE("the results of a departed watcher expire only if no node can take over") {
   Pair nodes;
   nodes.a.elect(true);

@@ -117,28 +117,8 @@ TEST_CASE("edge ownership: with Marathon, a route lasts until the app is deleted
   site.restart();
   site.wait(24h, false);
   CHECK(site.owner("a.org", "/v2") == "/api");
-  site.has_app_list = true;
   site.wait(0s);
   CHECK(site.owner("a.org", "/v2") == "/web");
-}
-
-TEST_CASE(
-    "edge ownership: a route outlasts the definitions of a discovered Marathon by a timeout") {
-  Site site;
-  site.launch("/web", {{"VHOST", "a.org"}}, true);
-  site.end(site.launch("/api", {{"VHOST", "a.org"}, {"PATH", "/api"}}, true));
-  for (int outage = 0; outage < 2; ++outage) {
-    auto definitions = std::exchange(site.marathon, {});
-    site.wait(1s);
-    site.wait(4min);
-    CHECK(site.owner("a.org", "/api") == "/api");
-    site.marathon = std::move(definitions);
-    site.wait(24h);
-  }
-  site.marathon.clear();
-  site.wait(1s);
-  site.wait(5min);
-  CHECK(site.owner("a.org", "/api") == "/web");
 }
 
 TEST_CASE("edge ownership: of two apps with the same route, one with a usable instance serves") {
@@ -242,10 +222,6 @@ TEST_CASE("edge ownership: Marathon's list decides about apps that this node has
   site.wait(24h);
   CHECK(site.owner("a.org", "/admin") == "/admin");
   CHECK(site.apps.ports().at({"/admin", 0}).omission == Omission::suspended);
-
-  site.apps.add_suspended_app(FrameworkId{"marathon-1"},
-                              {"/discovered", {}, port_labels({{"VHOST", "b.org"}})});
-  CHECK_FALSE(site.apps.problems().contains("/discovered"));
 }
 
 TEST_CASE("edge ownership: an unreachable instance is out of service while another works") {
@@ -515,8 +491,8 @@ void check_frontends(const std::string& text) {
   for (std::size_t at = 0; (at = text.find("\nfrontend ", at)) != std::string::npos; ++at) {
     const std::string section = text.substr(
         at, std::min(text.find("\nfrontend ", at + 1), text.find("\nbackend ", at)) - at);
-    if (section.find("bind unix@") != std::string::npos) continue;  // behind the TLS frontend
-    CHECK_MESSAGE(section.find(RandomSite::kDeny) != std::string::npos, section);
+    if (section.contains("bind unix@")) continue;  // behind the TLS frontend
+    CHECK_MESSAGE(section.contains(RandomSite::kDeny), section);
   }
 }
 

@@ -63,21 +63,6 @@ TEST_CASE("discovered results expire after a minute of silence, or soon after a 
   }
 }
 
-TEST_CASE("only a configured Marathon provides service ports and the modes that depend on them") {
-  for (const bool is_discovered : {false, true}) {
-    CAPTURE(is_discovered);
-    ClientFixture fixture;
-    if (is_discovered) fixture.options.discovered_framework = FrameworkId{"F"};
-    std::string app = app_text("a", CheckOutcome::passed);
-    app.insert(1, R"("labels":{"HAPROXY_GROUP":"external"},)");
-    fixture.server().apps = {{"/a", app}};
-    fixture.start();
-    REQUIRE(fixture.wait_for_health("a=healthy"));
-    CHECK(fixture.apps.at("/a").service_ports.empty() == is_discovered);
-    CHECK(fixture.apps.at("/a").labels.contains("HAPROXY_0_MODE") != is_discovered);
-  }
-}
-
 TEST_CASE("a discovered server that denies access is retried after the long pause") {
   ClientFixture fixture;
   fixture.options.discovered_framework = FrameworkId{"F"};
