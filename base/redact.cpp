@@ -4,7 +4,7 @@
 #include <array>
 #include <cstddef>
 #include <optional>
-#include <utility>
+#include <vector>
 
 #include "base/text.hpp"
 
@@ -22,25 +22,6 @@ struct TextRange {
   std::size_t end;
 };
 
-/// Copies a text, and replaces parts of it in ascending order.
-class TextEditor {
- public:
-  explicit TextEditor(std::string_view text) : text_{text} {}
-
-  /// Ignores an empty range.
-  void replace(TextRange range, std::string_view replacement) {
-    if (range.end <= range.begin) return;
-    out_.append(text_.substr(copied_, range.begin - copied_)).append(replacement);
-    copied_ = range.end;
-  }
-  std::string finish() && { return std::move(out_.append(text_.substr(copied_))); }
-
- private:
-  std::string_view text_;
-  std::string out_;
-  std::size_t copied_ = 0;
-};
-
 std::size_t find_or_end(std::string_view text, std::string_view characters, std::size_t from) {
   return std::min(text.find_first_of(characters, from), text.size());
 }
@@ -49,13 +30,12 @@ std::size_t skip_all(std::string_view text, std::string_view characters, std::si
   return std::min(text.find_first_not_of(characters, from), text.size());
 }
 
-/// Returns the position of the first of `stops`, or of an escaped line break, tab or double quote.
-std::size_t find_end_of_value(std::string_view text, std::string_view stops, std::size_t from) {
+/// Returns the position of the first of `stops`, or of the backslashes before one of `escapes`.
+std::size_t find_end_of_value(std::string_view text, std::string_view stops, std::size_t from,
+                              std::string_view escapes = "\"") {
   while (from < text.size() && !stops.contains(text[from])) {
     const std::size_t escaped = skip_all(text, "\\", from);
-    if (escaped > from && escaped < text.size() &&
-        std::string_view{"nrt\""}.contains(text[escaped]))
-      break;
+    if (escaped > from && escaped < text.size() && escapes.contains(text[escaped])) break;
     from = std::max(escaped, from + 1);
   }
   return from;
@@ -90,9 +70,12 @@ std::optional<std::size_t> find_end_of_credentials(std::string_view text, std::s
   const auto authority_at = [text](std::size_t from) {
     return text.substr(from, find_or_end(text, kAuthorityEnd, from) - from);
   };
-  const std::string_view authority = authority_at(start);
-  if (const std::size_t at = authority.rfind('@'); at != kNone) return start + at;
-  if (!is_start_of_credentials(authority)) return std::nullopt;
+  // Credentials can contain a backslash, as in `DOMAIN\user:password`.
+  const std::size_t end = find_or_end(text, "/? \t\r\n\"<>", start);
+  if (const std::size_t at = text.substr(start, end - start).rfind('@'); at != kNone) {
+    return start + at;
+  }
+  if (!is_start_of_credentials(authority_at(start))) return std::nullopt;
   for (std::size_t at = start; at < text.size(); ++at) {
     if (kWhitespace.contains(text[at]) || authority_start(text, at)) break;
     if (text[at] == '@') return at + authority_at(at).rfind('@');
@@ -104,7 +87,7 @@ std::optional<std::size_t> find_end_of_credentials(std::string_view text, std::s
 std::size_t find_end_of_query(std::string_view text, std::size_t start) {
   std::size_t end = start;
   // A query can contain a single quote, so only one before a separator closes a quoted URL.
-  while ((end = find_end_of_value(text, " \t\r\n\"<>'", end)) + 1 < text.size() &&
+  while ((end = find_end_of_value(text, " \t\r\n\"<>'", end, "nrt\"")) + 1 < text.size() &&
          text[end] == '\'' && !std::string_view{",:;)]}"}.contains(text[end + 1])) {
     ++end;
   }
@@ -118,8 +101,23 @@ bool is_host_character(char c) {
          c == '.';
 }
 
-/// Returns true if a word like "password" precedes the `=` or `:` at `separator`.
-bool follows_secret_name(std::string_view text, std::size_t separator) {
+/// Returns the word at the end of `text`.
+std::string_view last_word(std::string_view text) {
+  std::size_t start = text.size();
+  while (start > 0 && is_host_character(text[start - 1])) --start;
+  return text.substr(start);
+}
+
+/// Returns true if the space at `at` separates a long option from its argument.
+bool precedes_argument(std::string_view text, std::size_t at) {
+  if (!last_word(text.substr(0, at)).starts_with("--")) return false;
+  const std::string_view rest = text.substr(skip_all(text, " ", at));
+  return !rest.starts_with("--") && !rest.starts_with('=') && !rest.starts_with(':');
+}
+
+/// Returns true if a word like "password" precedes the `=`, `:` or space at `separator`.
+bool follows_secret_name(std::string_view text, std::size_t separator, SecretExtent extent) {
+  if (text[separator] == ' ' && !precedes_argument(text, separator)) return false;
   constexpr auto kNames = std::to_array<std::string_view>(
       {"password", "passwd", "passphrase", "secret", "token", "authorization", "auth", "apikey",
        "api_key", "api-key", "access_key", "secret_key", "credential", "credentials"});
@@ -129,9 +127,11 @@ bool follows_secret_name(std::string_view text, std::size_t separator) {
     return before.size() >= name.size() &&
            equals_ignoring_case(before.substr(before.size() - name.size()), name);
   });
-  if (!is_secret_name || text[separator] == '=') return is_secret_name;
+  if (!is_secret_name || text[separator] != ':' || extent == SecretExtent::line)
+    return is_secret_name;
+  if (skip_all(text, " \t\"'\\", separator + 1) > separator + 1) return true;
   // The word is part of an address in `https://auth:8443/x` and in the image `example/auth:1.2`.
-  while (!before.empty() && is_host_character(before.back())) before.remove_suffix(1);
+  before.remove_suffix(last_word(before).size());
   return !before.ends_with('/') && !before.ends_with('@');
 }
 
@@ -151,23 +151,53 @@ TextRange find_quoted_value(std::string_view text, std::size_t quote, std::size_
   return {quote + 1, text.size()};
 }
 
-TextRange find_named_value(std::string_view text, std::size_t separator, SecretExtent extent) {
+/// Adds the value after `separator`, and returns the position where the next name may start. That
+/// can be inside the value, whose end is a guess.
+std::size_t add_named_value(std::string_view text, std::size_t separator, SecretExtent extent,
+                            std::vector<TextRange>& secrets) {
   const std::size_t start = skip_all(text, " \t", separator + 1);
   const std::size_t quote = skip_all(text, "\\", start);
   if (quote < text.size() && (text[quote] == '"' || text[quote] == '\'')) {
-    return find_quoted_value(text, quote, quote - start);
+    return secrets.emplace_back(find_quoted_value(text, quote, quote - start)).begin;
   }
-  if (text[separator] == ':' && extent == SecretExtent::line) {
-    return {start, find_end_of_value(text, "\r\n\"',", start)};
-  }
-  const std::string_view stops = text[separator] == '=' ? " \t\r\n&\"',;" : " \t\r\n\"',";
+  // An escaped line break or tab does not end the value, because a password can contain `\t`.
+  std::string_view stops = " \t\r\n\"'";
+  if (text[separator] == '=') stops = " \t\r\n&\"',;";
+  if (text[separator] == ':') stops = extent == SecretExtent::line ? "\r\n\"'," : " \t\r\n\"',";
   const std::size_t end = find_end_of_value(text, stops, start);
   constexpr auto kSchemes =
       std::to_array<std::string_view>({"basic", "bearer", "negotiate", "token"});
   const bool is_scheme = std::ranges::any_of(kSchemes, [&](std::string_view scheme) {
     return equals_ignoring_case(text.substr(start, end - start), scheme);
   });
-  return {start, is_scheme ? find_end_of_value(text, stops, skip_all(text, " ", end)) : end};
+  secrets.push_back(
+      {start, is_scheme ? find_end_of_value(text, stops, skip_all(text, " ", end)) : end});
+  return std::max(start, end - 1);
+}
+
+void add_named_values(std::string_view text, SecretExtent extent, std::vector<TextRange>& secrets) {
+  for (std::size_t at = 0; (at = text.find_first_of("=: ", at)) != kNone;) {
+    at =
+        follows_secret_name(text, at, extent) ? add_named_value(text, at, extent, secrets) : at + 1;
+  }
+}
+
+void add_url_secrets(std::string_view text, std::vector<TextRange>& secrets) {
+  bool is_in_url = false;
+  for (std::size_t at = 0; at < text.size();) {
+    std::size_t next = at + 1;
+    if (const auto authority = authority_start(text, at)) {
+      is_in_url = true;
+      next = find_end_of_credentials(text, *authority).value_or(*authority);
+      secrets.push_back({*authority, next});
+    } else if (is_in_url && text[at] == '?') {
+      next = find_end_of_query(text, at + 1);
+      secrets.push_back({at + 1, next});
+    } else if (kUrlEnd.contains(text[at])) {
+      is_in_url = false;
+    }
+    at = next;
+  }
 }
 
 }  // namespace
@@ -180,43 +210,20 @@ std::string mask_url_credentials(std::string_view url) {
   return std::string{url.substr(0, start)}.append(kRedacted).append(url.substr(at));
 }
 
-std::string redact_urls(std::string_view text) {
-  TextEditor editor{text};
-  bool is_in_url = false;
-  for (std::size_t at = 0; at < text.size();) {
-    std::size_t next = at + 1;
-    if (const auto authority = authority_start(text, at)) {
-      is_in_url = true;
-      const auto at_sign = find_end_of_credentials(text, *authority);
-      next = at_sign ? *at_sign + 1 : *authority;
-      editor.replace({at, next}, mask_url_credentials(text.substr(at, next - at)));
-    } else if (is_in_url && text[at] == '?') {
-      next = find_end_of_query(text, at + 1);
-      editor.replace({at + 1, next}, kRedacted);
-    } else if (kUrlEnd.contains(text[at])) {
-      is_in_url = false;
-    }
-    at = next;
+// All rules read the original text, so that none can mask the name or scheme that another needs.
+std::string redact_message(std::string_view message, SecretExtent extent) {
+  std::vector<TextRange> secrets;
+  add_url_secrets(message, secrets);
+  add_named_values(message, extent, secrets);
+  std::erase_if(secrets, [](TextRange range) { return range.end <= range.begin; });
+  std::ranges::sort(secrets, {}, &TextRange::begin);
+  std::string out;
+  std::size_t copied = 0;
+  for (const auto [begin, end] : secrets) {
+    if (begin > copied) out.append(message.substr(copied, begin - copied)).append(kRedacted);
+    copied = std::max(copied, end);
   }
-  return std::move(editor).finish();
-}
-
-std::string redact_named_values(std::string_view text, SecretExtent extent) {
-  TextEditor editor{text};
-  for (std::size_t at = 0; (at = text.find_first_of("=:", at)) != kNone;) {
-    if (!follows_secret_name(text, at)) {
-      ++at;
-      continue;
-    }
-    const TextRange value = find_named_value(text, at, extent);
-    editor.replace(value, kRedacted);
-    at = value.end;
-  }
-  return std::move(editor).finish();
-}
-
-std::string redact_message(std::string_view message) {
-  return redact_named_values(redact_urls(message), SecretExtent::word);
+  return out.append(message.substr(copied));
 }
 
 }  // namespace muster

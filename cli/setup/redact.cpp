@@ -54,7 +54,7 @@ std::string redact(std::string_view text, const std::vector<std::string>& secret
     if (secret.size() >= kMinSecretBytes) redact_literal(out, secret);
   }
   redact_pem_blocks(out);
-  out = redact_named_values(redact_urls(out), SecretExtent::line);
+  out = redact_message(out, SecretExtent::line);
   redact_hex_keys(out);
   return out;
 }

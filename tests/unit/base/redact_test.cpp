@@ -93,7 +93,7 @@ class MessageGenerator {
     const std::string quote = pick({"", "\"", "'"});
     keep(pick({"=", ": ", " = "}) + quote);
     hide(secret(quote.empty() ? "ab12+/=-_" : "ab12 ,;&="));
-    keep(quote);
+    keep(quote.empty() ? " " : quote);  // in JSON, a line break does not end the value
   }
 
   std::mt19937_64 random_;
@@ -125,13 +125,20 @@ TEST_CASE("a message loses its secrets and keeps its cause") {
       {"https://ci:1234567/8@host/", "https://***@host/"},
       {"http://proxy/get/https://ci:pw@host/a?b", "http://proxy/get/https://***@host/a?***"},
       {"Authorization: Bearer abc was rejected", "Authorization: *** was rejected"},
+      {R"(https://CORP\ci:pw@repo/a.tgz)", "https://***@repo/a.tgz"},
+      {R"(https://t0ken\x@repo/a)", "https://***@repo/a"},
+      {R"(password=ab\tcd failed)", "password=*** failed"},
+      {"/run/secrets/token: abc", "/run/secrets/token: ***"},
+      {"run --db-password a,b --token 'c d' failed", "run --db-password *** --token '***' failed"},
+      {R"(https://host/?token="abc")", R"(https://host/?***"***")"},
+      {"invalid --token token: abc", "invalid --token *** ***"},
       {"password: hunter2 has expired", "password: *** has expired"},
       {R"({"password":"a\"b","user":"c"})", R"({"password":"***","user":"c"})"},
       {R"("{\"token\":\"a\\\"b\"} next")", R"("{\"token\":\"***\"} next")"},
   };
   for (const Redaction& row : rows) CHECK(redact_message(row.text) == row.redacted);
   for (const char* const harmless :
-       {"manifest for example/auth:1.2 not found", "/etc/app/secret: No such file",
+       {"manifest for example/auth:1.2 not found", "--password-file /etc/a --token --help",
         "password:", "token=", "Is http://host/a? Yes", "expected http://host:port, got a@b",
         R"(["http://host:80","a@b"])", "zk://a:2181,b:2181/mesos@x", "file:///a@b", "://"}) {
     CHECK(redact_message(harmless) == harmless);
@@ -162,7 +169,7 @@ TEST_CASE("redaction of arbitrary text only replaces parts of it") {
       text += kPieces[random() % kPieces.size()];
     }
     for (const std::string& result : {mask_url_credentials(text), redact_message(text),
-                                      redact_named_values(text, SecretExtent::line)}) {
+                                      redact_message(text, SecretExtent::line)}) {
       std::size_t at = 0;
       const bool is_subsequence = std::ranges::all_of(
           result, [&](char c) { return c == '*' || (at = text.find(c, at) + 1) != 0; });

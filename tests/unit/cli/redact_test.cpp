@@ -26,6 +26,10 @@ TEST_CASE("redact: removes secrets and keeps all other text") {
       {"it said s3cr3t-word here", "it said *** here"},
       {R"("cause":"\"https://b/a.tgz?sig=x\"")", R"("cause":"\"https://b/a.tgz?***\"")"},
       {"passphrase: two words\nnext", "passphrase: ***\nnext"},
+      {R"("https://CORP\\ci:pw@repo/a")", R"("https://***@repo/a")"},
+      {R"(https://host/?token=ab\\tcd next)", "https://host/?*** next"},
+      {"/run/secrets/token:abc", "/run/secrets/token:***"},
+      {R"(password="a\" token="abc")", R"(password="***"***")"},
       {"password:", "password:"},
       {"token=", "token="},
   };
