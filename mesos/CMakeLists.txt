@@ -8,6 +8,7 @@ muster_library(mesos::core
     core/zk_wire.cpp core/task_labels.cpp core/pod_labels.cpp core/policy_label_reader.cpp core/single_label.cpp core/canary_labels.cpp
     core/hidden_task_detector.cpp core/usage_summary.cpp
   DEPENDS muster::base::json)
+target_link_libraries(muster_mesos_core PRIVATE Boost::json)
 
 muster_library(mesos::io
   HEADERS io/agent_poller.hpp io/certificate_check.hpp io/http.hpp io/observer.hpp io/observer_impl.hpp io/observer_metrics.hpp

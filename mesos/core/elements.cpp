@@ -1,7 +1,8 @@
 #include "mesos/core/elements.hpp"
 
-#include <format>
 #include <simdjson.h>
+
+#include <boost/json/serialize.hpp>
 
 #include "base/json/reader.hpp"
 #include "base/redact.hpp"
@@ -19,7 +20,8 @@ namespace {
 std::string publishable_message(std::string_view message) {
   constexpr std::size_t kMaxBytes = 200;
   if (message.empty()) return {};
-  return elide_middle(std::format("{:?}", redact_message(message)), kMaxBytes);
+  const std::string redacted = redact_message(message);
+  return elide_middle(boost::json::serialize(boost::json::string_view{redacted}), kMaxBytes);
 }
 
 }  // namespace

@@ -140,6 +140,15 @@ TEST_CASE("a failure's message loses its secrets before it is shortened") {
   CHECK(failures[0].second == R"(TASK_FAILED "https://***@repo/a.tgz?***\nstatus 403")");
 }
 
+TEST_CASE("a failure's message is quoted as in JSON") {
+  Mirror mirror;
+  mirror.subscribe(task_v1("a", "TASK_STAGING"));
+  mirror(task_updated("a", "TASK_FAILED", R"("message":"\u001b[31m \"red\"")"));
+  const auto failures = mirror.state.take_failures();
+  REQUIRE(failures.size() == 1);
+  CHECK(failures[0].second == R"(TASK_FAILED "\u001b[31m \"red\"")");
+}
+
 TEST_CASE("lost and unreachable tasks come back by TASK_ADDED") {
   for (const char* state : {"TASK_LOST", "TASK_UNREACHABLE"}) {
     CAPTURE(state);
