@@ -12,7 +12,7 @@ std::string_view take_field(std::string_view& text, char separator) noexcept {
 
 std::vector<std::string_view> split_fields(std::string_view text, char separator) {
   std::vector<std::string_view> fields;
-  while (text.find(separator) != std::string_view::npos) {
+  while (text.contains(separator)) {
     fields.push_back(take_field(text, separator));
   }
   fields.push_back(text);

@@ -21,13 +21,12 @@ std::string path_of_prefix(std::string_view prefix) {
 
 bool is_reversed_path(std::string_view name, std::string_view prefix) {
   if (name.size() != prefix.size() || name.empty()) return false;
-  return prefix.find('_') == std::string_view::npos
-             ? name == prefix
-             : name == marathon_task_name(path_of_prefix(prefix));
+  return !prefix.contains('_') ? name == prefix
+                               : name == marathon_task_name(path_of_prefix(prefix));
 }
 
 bool ends_with_digit(std::string_view text) {
-  return !text.empty() && kDecimalDigits.find(text.back()) != std::string_view::npos;
+  return !text.empty() && kDecimalDigits.contains(text.back());
 }
 
 /// Returns true for `web-1` or `web1` with the prefix `web`.
@@ -42,8 +41,8 @@ bool is_numbered_instance(std::string_view name, std::string_view prefix) {
 std::string inferred_app_id(std::string_view prefix, std::string_view name) {
   if (name.empty() || name.starts_with(prefix)) return path_of_prefix(prefix);
   if (ends_with_digit(prefix)) return '/' + std::string{name};  // the ID numbers the instances
-  const bool name_adds_nothing = ends_with_digit(name) || prefix.ends_with(name) ||
-                                 name.find(prefix) != std::string_view::npos;
+  const bool name_adds_nothing =
+      ends_with_digit(name) || prefix.ends_with(name) || name.contains(prefix);
   // Either part may be generic, as in `task.UUID` named `orders` or `orders.UUID` named `postgres`.
   return path_of_prefix(prefix) + (name_adds_nothing ? "" : '/' + std::string{name});
 }

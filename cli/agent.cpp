@@ -69,7 +69,7 @@ void check_service_access(Config& config, const config::Draft& draft) {
   if (!is_used) {
     // The operator would copy such a file to its place.
     for (const std::string& error : errors) {
-      if (error.find(": --config: ") == std::string::npos) config.warnings.push_back(error);
+      if (!error.contains(": --config: ")) config.warnings.push_back(error);
     }
     return;
   }

@@ -67,7 +67,7 @@ void read_names(Section& dns, Config::Dns& out) {
   dns.one_text("cluster_key", "one DNS label", {"Label in `<key>.dcos.directory`", "none"},
                [&](const std::string& text) {
                  out.cluster_key = text;
-                 return is_zone_name(text) && text.find('.') == std::string::npos;
+                 return is_zone_name(text) && !text.contains('.');
                });
   dns.map("cnames",
           {"CNAME records under `thisdcos.directory` or `dns.domain`: "

@@ -57,9 +57,7 @@ std::size_t find_too_deep_key(std::string_view text) {
 /// Returns the likely fix for a syntax error, because toml++ reports only what it found.
 std::string toml_advice(const toml::parse_error& error) {
   const std::string_view description = error.description();
-  const auto has = [&](std::string_view part) {
-    return description.find(part) != std::string_view::npos;
-  };
+  const auto has = [&](std::string_view part) { return description.contains(part); };
   if (has("expected '='") || has("root table")) {
     return "; write settings as `key = value` and sections as `[name]`";
   }

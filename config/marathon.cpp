@@ -11,7 +11,7 @@ void read_marathon(Section marathon, Config::Marathon& out) {
        "discovered through Mesos"},
       [&](const std::string& text) -> Verdict {
         // A parse error quotes the whole URL, which would reveal a password.
-        if (text.find('@') != std::string::npos) return false;
+        if (text.contains('@')) return false;
         const auto url = http::Url::parse_with_path(text);
         if (!url) return url.error();
         marathon.add_peer("urls", Peer::Kind::marathon, url->host, url->port);

@@ -26,7 +26,7 @@ Verdict read_master_url(Section& mesos, const std::string& text, Config::Mesos& 
   const bool is_http = text.starts_with("http://") || text.starts_with("https://");
   if (!is_http) return read_zookeeper_url(mesos, text, out);
   // A parse error quotes the whole URL, which would reveal a password.
-  if (text.find('@') != std::string::npos) return false;
+  if (text.contains('@')) return false;
   const auto url = http::Url::parse(text);
   if (!url) return url.error();
   mesos.add_peer("masters", Peer::Kind::mesos_master, url->host, url->port);
@@ -41,7 +41,7 @@ void read_mesos_agent(Section& mesos, Config::Mesos& out) {
       "agent", text,
       {"URL of the local Mesos agent, for `source = \"agent\"` and the check of its CNI options",
        "`node.agent`; HTTPS with an `agent_*` TLS file and password or token"});
-  if (text.find('@') != std::string::npos) {
+  if (text.contains('@')) {
     mesos.fail(
         "agent",
         "a URL without credentials (use mesos.agent_username and mesos.agent_password_file)");

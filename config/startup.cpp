@@ -81,7 +81,7 @@ mesos::ObserverOptions observer_options(const Config::Mesos& config) {
   mesos::ObserverOptions options = config;
   if (const std::string& file = options.zookeeper_auth_file; options.zookeeper && !file.empty()) {
     options.zookeeper->auth = load_secret(file, "mesos.zk_auth_file");
-    if (options.zookeeper->auth.find(':') == std::string::npos) {
+    if (!options.zookeeper->auth.contains(':')) {
       throw ConfigError{file + ": mesos.zk_auth_file: expected user:password on its first line"};
     }
   }

@@ -78,8 +78,7 @@ void run_named_cluster(const std::string& name, const RunOptions& options) {
   cluster.marathon = options.marathon;
   cluster.has_webui_url = !options.no_webui_url;
   cluster.marathon_credentials = options.marathon_credentials;
-  if (!options.marathon_credentials.empty() &&
-      options.marathon_credentials.find(':') == std::string::npos) {
+  if (!options.marathon_credentials.empty() && !options.marathon_credentials.contains(':')) {
     throw UsageError{"--marathon-credentials: expected USER:PASSWORD"};
   }
   cluster.marathon_options = {.task_killing = !options.no_task_killing,

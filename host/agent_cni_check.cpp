@@ -18,7 +18,7 @@
 #include "base/io/worker.hpp"
 #include "network/core/json_fields.hpp"
 
-// GCC 12 does not see that a coroutine frame's new and delete are a pair.
+// GCC does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 #include "base/text.hpp"
 
@@ -51,7 +51,7 @@ std::optional<std::set<std::string>> muster_cni_networks(const std::string& dire
     const auto file = network::parse_object(text);
     // Mesos ignores plugin lists, which have no `type`. A wrapper plugin may delegate to
     // muster-cni.
-    if (file && file->contains("type") && text.find("\"muster-cni\"") != std::string_view::npos) {
+    if (file && file->contains("type") && text.contains("\"muster-cni\"")) {
       names.insert(string_member(*file, "name"));
     }
   }
@@ -84,8 +84,7 @@ std::optional<AgentCniProblems> check_agent_flags(const std::string& body,
   const bool lacks_options = config_dir.empty() || plugins_dir.empty();
   if (networks.empty()) {
     // Apache Mesos does not need the options, but the flags do not identify the fork.
-    if (!lacks_options || containerizers.find("docker") == std::string::npos)
-      return AgentCniProblems{};
+    if (!lacks_options || !containerizers.contains("docker")) return AgentCniProblems{};
     return AgentCniProblems{{"if the local Mesos agent is Clusterd, all of its Docker tasks fail",
                              "give it --network_cni_config_dir and --network_cni_plugins_dir, even "
                              "with empty directories"}};

@@ -222,17 +222,16 @@ void register_with_resolved(HostFiles& files, const std::string& server,
 
 void upgrade_resolved_unit(HostFiles& files) {
   const std::string text = files.read(kResolvedUnit);
-  if (text.find("ip route replace unreachable") != std::string::npos) return;  // it is current
+  if (text.contains("ip route replace unreachable")) return;  // it is current
   // Release 0.6.0 lists the domains in its summary, and 0.5.0 in two commands.
-  const bool has_summary = text.find(kSummaryStart) != std::string::npos;
+  const bool has_summary = text.contains(kSummaryStart);
   const std::string command{kSetDomains};
   const ResolvedUnitSettings unit{
       text_after(text, kSetServer, '\n'), text_after(text, kSetAnchors, '\n'),
       text_after(text, has_summary ? kSummaryStart : "; then " + command, ';'),
       text_after(text, has_summary ? "; else" : "; else " + command, ';')};
-  if (text.find(kInstallMarker) == std::string::npos || unit.server.empty() ||
-      unit.trust_anchors.empty() || unit.domains_if_running.empty() ||
-      unit.domains_if_stopped.empty()) {
+  if (!text.contains(kInstallMarker) || unit.server.empty() || unit.trust_anchors.empty() ||
+      unit.domains_if_running.empty() || unit.domains_if_stopped.empty()) {
     return;
   }
   files.write(kResolvedUnit, unit_text(unit));
@@ -260,10 +259,9 @@ std::string resolved_conflict(const HostFiles& files, const dns::ServerOptions& 
   if (!files.exists(kResolvedDropIn)) return {};
   // Releases up to 0.4.0 wrote no unit, and routed only the cluster domains.
   const std::string unit = files.read(kResolvedUnit);
-  const bool is_current =
-      unit.empty() ? dns.zone_upstreams.empty() && !has_own_upstreams(dns)
-                   : unit.find(routing_domains(dns, true) + "; else") != std::string::npos &&
-                         unit.find(routing_domains(dns, false) + "; fi") != std::string::npos;
+  const bool is_current = unit.empty() ? dns.zone_upstreams.empty() && !has_own_upstreams(dns)
+                                       : unit.contains(routing_domains(dns, true) + "; else") &&
+                                             unit.contains(routing_domains(dns, false) + "; fi");
   if (!is_current) {
     return "the domains that systemd-resolved routes to muster do not match dns.domain, dns.zones "
            "and dns.upstreams; run `muster resolv install` again";

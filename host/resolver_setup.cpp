@@ -116,7 +116,7 @@ void restore_resolv_conf(HostFiles& files, const std::string& hooked_server) {
     }
     const bool replaced_link = path == std::string_view{kResolvConf} && !files.is_link(path) &&
                                backup.kind == FileState::Kind::link &&
-                               text.find(kInstallMarker) != std::string::npos;
+                               text.contains(kInstallMarker);
     // If the link's target has disappeared, the file has the only remaining servers.
     const bool is_link_usable = files.exists(files.follow_links(kResolvConfBackup)) ||
                                 name_server_addresses(files.read(path)).empty();
@@ -147,7 +147,7 @@ void unregister(HostFiles& files) {
   for (const char* path :
        {kEnterHook, kExitHook, kDispatcherScript, kNetworkManagerDropIn, kReloadDropIn,
         kResolvedDropIn, kResolvedAnchors, kResolvedUnitLink, kResolvedUnit, kDaemonDropIn}) {
-    if (files.read(path).find(kInstallMarker) != std::string::npos) files.remove(path);
+    if (files.read(path).contains(kInstallMarker)) files.remove(path);
   }
 }
 

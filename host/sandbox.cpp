@@ -55,7 +55,7 @@ Sandbox Sandbox::from_properties(std::string_view properties) {
   using Kind = Mount::Kind;
   Sandbox sandbox;
   const auto add_fixed = [&](const std::string& setting, Kind kind, std::string_view paths) {
-    if (properties.find('\n' + setting + '\n') == std::string_view::npos) return;
+    if (!properties.contains('\n' + setting + '\n')) return;
     for (const fs::path path : split(paths)) sandbox.mounts_.push_back({kind, path, setting});
   };
   const auto add_listed = [&](const std::string& key, Kind kind, const fs::path& base = "/") {
@@ -100,7 +100,7 @@ Sandbox Sandbox::from_mounts(std::string_view mounts) {
                 "ProtectSystem= or ReadOnlyPaths="};
     if (fields[3].ends_with("/inaccessible/dir")) {
       mount = {Kind::hidden, fields[4], "ProtectHome= or InaccessiblePaths="};
-    } else if (fields[3].find("/systemd-private-") != std::string_view::npos) {
+    } else if (fields[3].contains("/systemd-private-")) {
       mount = {Kind::hidden, fields[4], "PrivateTmp="};
     }
     sandbox.mounts_.push_back(std::move(mount));

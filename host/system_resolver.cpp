@@ -37,12 +37,12 @@ bool network_manager_writes_resolv_conf(const HostFiles& files) {
 
 bool uses_network_manager(const HostFiles& files) {
   // The signature also remains in a file that the operator has taken over.
-  return files.read(kResolvConf).find(kNetworkManagerSignature) != std::string::npos &&
+  return files.read(kResolvConf).contains(kNetworkManagerSignature) &&
          files.exists(kNetworkManagerResolvConf) && network_manager_writes_resolv_conf(files);
 }
 
 bool uses_systemd_resolved(const HostFiles& files) {
-  return files.follow_links(kResolvConf).string().find("systemd/resolve") != std::string::npos ||
+  return files.follow_links(kResolvConf).string().contains("systemd/resolve") ||
          is_resolved_stub(first_name_server(files));
 }
 
@@ -93,8 +93,7 @@ std::string first_name_server(const HostFiles& files) {
 
 ResolverManager detect_resolver_manager(const HostFiles& files) {
   if (uses_systemd_resolved(files)) return ResolverManager::systemd_resolved;
-  const bool links_to_resolvconf =
-      files.follow_links(kResolvConf).string().find("resolvconf/") != std::string::npos;
+  const bool links_to_resolvconf = files.follow_links(kResolvConf).string().contains("resolvconf/");
   if (links_to_resolvconf && has_resolvconf_helper(files, "list-records")) {
     return ResolverManager::resolvconf;
   }
@@ -129,7 +128,7 @@ std::optional<IpAddress> resolver_address(const std::vector<Endpoint>& listen) {
 
 bool is_resolver_installed(const HostFiles& files) {
   const auto is_marked = [&](const char* path) {
-    return files.read(path).find(kInstallMarker) != std::string::npos;
+    return files.read(path).contains(kInstallMarker);
   };
   return files.exists(kResolvConfBackup) || is_marked(kResolvedDropIn) ||
          is_marked(kResolvconfHead) || is_marked(kOpenresolvHead);

@@ -51,8 +51,7 @@ void add_servers_of_original(const HostFiles& files, ServerList& list) {
   if (files.is_link(kResolvConfBackup)) {
     list.add_file(kResolvConfBackup);
     if (list.empty()) add_resolvconf_servers(files, list);
-  } else if (files.exists(kNetworkManagerDropIn) &&
-             text.find(kNetworkManagerSignature) != std::string::npos) {
+  } else if (files.exists(kNetworkManagerDropIn) && text.contains(kNetworkManagerSignature)) {
     list.add_file(kNetworkManagerResolvConf);
   }
 }

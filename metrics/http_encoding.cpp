@@ -79,7 +79,7 @@ HttpResponse encode(HttpResponse response, const Encoding& encoding) {
   if (is_cacheable(response)) {
     const std::string tag = etag_of(response.body);
     response.headers.emplace_back("ETag", tag);
-    if (encoding.if_none_match.find(tag) != std::string::npos) {
+    if (encoding.if_none_match.contains(tag)) {
       response.status = 304;
       response.body.clear();
     }

@@ -32,7 +32,7 @@ Escape parse_escape(std::string_view text) noexcept {
   const auto unit = parse_code_unit(text);
   if (!unit) {
     constexpr std::string_view kShort = "\"\\/bfnrt";
-    const bool valid = text.size() > 1 && kShort.find(text[1]) != std::string_view::npos;
+    const bool valid = text.size() > 1 && kShort.contains(text[1]);
     return {valid ? 2U : 1U, valid};
   }
   if (*unit < 0xD800 || *unit > 0xDFFF) return {6, true};

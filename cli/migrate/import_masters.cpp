@@ -121,7 +121,7 @@ class MastersImporter {
     if (bracketed) host = host.substr(1, host.size() - 2);
     const bool valid = colon < authority.size() && Port::parse(authority.substr(colon + 1)) &&
                        !host.empty() && host.find_first_of(" /@[]?#") == std::string::npos &&
-                       bracketed == (host.find(':') != std::string::npos);
+                       bracketed == (host.contains(':'));
     if (!valid) {
       in_.fail("Masters", "host:port, got " + toml_string(mask_url_credentials(text)));
     }

@@ -88,7 +88,7 @@ std::map<std::string, std::size_t> lines_of_keys(std::string_view text) {
 bool is_template(std::string_view text) {
   text.remove_prefix(text.rfind('@') + 1);
   for (const std::string_view start : {"{{", "{%", "<%", "${"}) {
-    if (text.find(start) != std::string_view::npos) return true;
+    if (text.contains(start)) return true;
   }
   const std::size_t dollar = text.find('$');
   return dollar < text.size() - 1 && dollar != std::string_view::npos &&

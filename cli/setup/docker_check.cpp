@@ -131,7 +131,7 @@ void check_container_vips(const config::Config& config, bool has_proxy, DockerFi
 bool resolves_cluster_names(const IpAddress& server) {
   const auto name = dns::Name::parse("ready.spartan");  // always 127.0.0.1, and only muster has it
   const auto reply = ask_dns({server, *Port::from(53)}, dns::make_query(*name, dns::type::kA, {}));
-  return reply && dns::reply_text(*reply).find("127.0.0.1\n") != std::string::npos;
+  return reply && dns::reply_text(*reply).contains("127.0.0.1\n");
 }
 
 std::vector<PreflightResult> check_docker(const config::Config& config) {

@@ -153,7 +153,7 @@ DockerDns dns_after_removal(const DockerDns& original, const DockerDns& installe
 }
 
 std::string with_docker_section(const std::string& text, const std::optional<IpAddress>& dns) {
-  const std::string eol = text.find("\r\n") == std::string::npos ? "\n" : "\r\n";
+  const std::string eol = !text.contains("\r\n") ? "\n" : "\r\n";
   return (text.empty() ? text : text + eol) + std::string{kSectionMarker} + eol + "[docker]" + eol +
          "enabled = true" + eol + (dns ? "dns_address = \"" + dns->to_string() + '"' + eol : "");
 }

@@ -357,7 +357,7 @@ SetupResult docker_remove(const std::filesystem::path& config_file, bool dry_run
     const std::string text = plan.read(file);
     const std::string shorter = without_docker_section(text);
     if (shorter == text) continue;
-    if (lacks_settings && text.find("dns_address") != std::string::npos) {
+    if (lacks_settings && text.contains("dns_address")) {
       return complain(
           "cannot find the settings that list muster as Docker's name server, because dockerd is "
           "not running; start Docker, or remove the [docker] section manually");

@@ -48,8 +48,8 @@ class EventFilter {
 
   bool matches(const api::Change& change) const {
     const std::string text = ascii_lower(change.text);
-    return std::ranges::any_of(
-        words_, [&text](const std::string& word) { return text.find(word) != std::string::npos; });
+    return std::ranges::any_of(words_,
+                               [&text](const std::string& word) { return text.contains(word); });
   }
 
  private:

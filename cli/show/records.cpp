@@ -32,7 +32,7 @@ std::string records_path(const std::string& part) {
 /// Returns true if `record` is `name`, or another name of the same tasks: in another zone, for a
 /// single task, or for a service.
 bool is_record_of(const std::string& record, const std::string& name) {
-  if ((record + name).find(".l4lb.") != std::string::npos) return record.starts_with(name);
+  if ((record + name).contains(".l4lb.")) return record.starts_with(name);
   const std::size_t dot = name.find('.');
   std::string app;  // an app in a group is both `web-shop` and `web.shop`
   for (const char c : name.substr(0, dot)) app += c == '-' ? "[-.]" : std::string{c};
@@ -75,7 +75,7 @@ int records_of_app(const Target& target, const std::string& id) {
 }  // namespace
 
 int records(const Target& target, const std::string& part) {
-  if (part.find('/') != std::string::npos) return records_of_app(target, part);
+  if (part.contains('/')) return records_of_app(target, part);
   return show_document(target, records_path(part), show_records);
 }
 

@@ -28,8 +28,7 @@ struct PolicyDestination {
 PolicyDestination backends_of(const api::Vip& vip) {
   PolicyDestination destination{vip.protocol, {}, vip.address};
   // Only the container's own node bypasses the host port that a static VIP lists.
-  const bool is_static =
-      label_of(vip).find('.' + std::string{kExternal} + ':') != std::string::npos;
+  const bool is_static = label_of(vip).contains('.' + std::string{kExternal} + ':');
   for (const api::Backend& backend : vip.backend) {
     const std::string& host_port = *backend.host_endpoint;
     destination.endpoints.push_back(is_static && !host_port.empty() ? host_port : backend.endpoint);

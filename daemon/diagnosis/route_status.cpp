@@ -28,7 +28,7 @@ AppFinding diagnose_shadowing(const api::EdgeApp& app, const api::Edge& ingress)
        std::ranges::equal_range(ingress.shadowed, app.app, {}, &api::ShadowedRoute::app)) {
     if (route.port != app.port || route.intended) continue;
     parts.push_back("requests for " + route.what + " go to " + route.goes_to);
-    has_lost_host = has_lost_host || route.what.find('/') != std::string::npos;
+    has_lost_host = has_lost_host || route.what.contains('/');
   }
   if (parts.empty()) return {};
   AppFinding shadowed{Severity::failed, Reason::route_shadowed,

@@ -83,7 +83,7 @@ Reply lookup_reply(const Runtime& runtime, const dns::Server& server, const std:
   if (is_host && name.ends_with("/ports")) {
     return [] { return text_response("To be implemented...", 501); };  // as Mesos-DNS responds
   }
-  if (name.find('/') != std::string::npos) return {};
+  if (name.contains('/')) return {};
   const auto zones = server.snapshot();
   if (!zones->complete()) return not_ready_reply(runtime);
   return [zones, name, is_host] {

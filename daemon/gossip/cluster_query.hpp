@@ -8,9 +8,8 @@
 //     ClusterQueries::Query query{.topic = "calls", .argument = "web"};
 //     const ClusterQueries::Responses responses = co_await queries.run(std::move(query));
 //
-// Keep the query in a variable: GCC 12 destroys a braced temporary inside co_await twice. A route
-// that needs a query returns metrics::work_after() of such a coroutine, so that waiting clients do
-// not displace /metrics and the status page.
+// A route that needs a query returns metrics::work_after() of such a coroutine, so that waiting
+// clients do not displace /metrics and the status page.
 //
 // - Queries use the gossip port and its encryption, and cost nothing while none is running. A query
 //   and a short response are one datagram each.

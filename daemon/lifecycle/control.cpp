@@ -128,9 +128,7 @@ asio::awaitable<void> Control::serve(Protocol::socket socket) {
   socklen_t size = sizeof peer;
   const bool known =
       ::getsockopt(socket.native_handle(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0;
-  // In two steps: GCC 12 destroys such a temporary twice within a co_await.
-  auto reading = read_line(socket);
-  const auto line = co_await with_timeout(std::move(reading), kLimit);
+  const auto line = co_await with_timeout(read_line(socket), kLimit);
   if (known && line) {
     auto writing = write_all(socket, answer(*line, {peer.uid, peer.pid}));
     co_await with_timeout(std::move(writing), kLimit);

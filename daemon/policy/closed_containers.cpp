@@ -89,6 +89,7 @@ std::vector<std::string> describe_closed_containers(const LocalPolicy& local) {
 
 std::string describe_held_containers(const LocalPolicy& local) {
   std::vector<std::string> addresses;
+  addresses.reserve(local.denied_while_held.size());
   for (const IpAddress& address : local.denied_while_held) addresses.push_back(address.to_string());
   if (addresses.empty() || !local.enforces({})) return {};
   const std::set<std::string> apps = local.index.waiting_apps();

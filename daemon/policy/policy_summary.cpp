@@ -18,7 +18,7 @@ namespace {
 constexpr std::size_t kMaxListedDenials = 1000;
 
 std::string suggested_entry(const api::PolicyDenial& denial) {
-  const bool is_v6 = denial.source.find(':') != std::string::npos;
+  const bool is_v6 = denial.source.contains(':');
   return (is_v6 ? '[' + denial.source + ']' : denial.source) + ':' + std::to_string(denial.port) +
          (denial.protocol == "udp" ? "/udp" : "");
 }

@@ -29,8 +29,8 @@ std::vector<network::RemoteHostPort> host_ports_of(const Task& task) {
   std::vector<network::RemoteHostPort> ports;
   for (const TaskPort& port : task.ports) {
     if (!port.container_port) continue;
-    const bool has_udp = port.protocol.find("udp") != std::string::npos;
-    const bool has_tcp = !has_udp || port.protocol.find("tcp") != std::string::npos;
+    const bool has_udp = port.protocol.contains("udp");
+    const bool has_tcp = !has_udp || port.protocol.contains("tcp");
     for (const Endpoint& endpoint : port.endpoints) {
       if (std::ranges::count(task.agent_addresses, endpoint.address) == 0) continue;
       if (has_tcp) ports.push_back({Protocol::tcp, endpoint, *port.container_port});

@@ -62,7 +62,7 @@ std::string bare_name(std::string_view typed) {
       text.find_first_not_of("0123456789", colon + 1) == std::string::npos) {
     text.resize(colon);
   }
-  if (text.find('/') != std::string::npos) text = marathon_task_name(text);
+  if (text.contains('/')) text = marathon_task_name(text);
   strip_suffix(text, ".");
   for (const char* domain : {".thisdcos.directory", ".l4lb", ".mesos"}) strip_suffix(text, domain);
   return text;
@@ -210,7 +210,7 @@ NameMatches CallTable::find(std::string_view text, const CallNames& known) const
     constexpr std::size_t kMaxHints = 5;
     std::size_t found = 0;
     for (const auto& [lowered, name] : shown) {
-      if (wanted.empty() || lowered.find(wanted) == std::string::npos) continue;
+      if (wanted.empty() || !lowered.contains(wanted)) continue;
       if (++found > kMaxHints) break;
       matches.hint += (matches.hint.empty() ? "" : ", ") + name;
     }

@@ -225,7 +225,7 @@ api::Strings describe_untested_ports(const std::vector<NodeResponse>& nodes,
 void excuse_vip_refusals(const std::string& closed_backend, api::Connectivity& test,
                          api::Strings& notes) {
   const auto is_refusal = [](const api::FailedPath& path) {
-    return path.what == "vip" && path.why.find("refused") != std::string::npos;
+    return path.what == "vip" && path.why.contains("refused");
   };
   if (closed_backend.empty() || std::erase_if(test.failed, is_refusal) == 0) return;
   notes.push_back("connections to " + test.vip + ", because its backend " + closed_backend +

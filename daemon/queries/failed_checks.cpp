@@ -28,7 +28,7 @@ std::string target_address(const FailedCheck& check) {
 }
 
 bool was_refused(const FailedCheck& check) {
-  return check.what == "tcp" && check.why.find("refused") != std::string::npos;
+  return check.what == "tcp" && check.why.contains("refused");
 }
 
 /// Returns the status of each node that is down according to both gossip and a TCP check. Gossip

@@ -46,7 +46,7 @@ std::string exchange_request(const UniqueFd& socket, bool tls) {
 
 /// An `http-after-response` rule can delete the header, so the exact form counts too.
 bool is_reserved_response(std::string_view response) {
-  return response.find(edge::kSelfTestHeader) != std::string_view::npos ||
+  return response.contains(edge::kSelfTestHeader) ||
          response.starts_with(
              "HTTP/1.1 200 OK\r\ncontent-length: 2\r\ncontent-type: text/plain\r\n");
 }

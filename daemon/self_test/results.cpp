@@ -49,8 +49,7 @@ void Results::check_health(HealthReport& report, bool forward_accept) const {
   Gate gate = Gate::open;
   for (const auto& [path, entry] : entries_) {
     // Missing masquerading is not a block: a rollout that changes lb.outside can cause it.
-    const bool lacks_masquerading =
-        entry.check.detail.find(firewall::kMasqueradingFix) != std::string::npos;
+    const bool lacks_masquerading = entry.check.detail.contains(firewall::kMasqueradingFix);
     const bool closes_gate = path != Path::container_vip || !forward_accept || lacks_masquerading;
     if (entry.check.outcome != Outcome::failed) {
       // Other paths can stay untested on a healthy node, for example without traffic.

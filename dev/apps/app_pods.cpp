@@ -217,13 +217,13 @@ void read_task_style(const JsonPlace& definition, App& into) {
   if (const auto field = style->find("discoveryInfo")) into.has_discovery = field->boolean();
   if (const auto field = style->find_filled("taskName")) {
     into.name_template = template_field(*field);
-    if (into.name_template.find("{uuid}") != std::string::npos) {
+    if (into.name_template.contains("{uuid}")) {
       field->fail("{uuid} is only valid in taskId; use {n}");
     }
   }
   if (const auto field = style->find_filled("taskId")) {
     into.id_template = template_field(*field);
-    if (into.id_template.find("{uuid}") == std::string::npos) {
+    if (!into.id_template.contains("{uuid}")) {
       field->fail("task IDs must be unique; add {uuid}");
     }
     if (!std::ranges::all_of(into.checks, &AppHealthCheck::by_mesos)) {

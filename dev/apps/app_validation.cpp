@@ -98,7 +98,7 @@ void check_name(const Field& field, std::string_view inner, Violations& out) {
   if (!field.is_text()) return;
   const std::string name = field.text();
   const auto is_word = [](char c) { return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9'); };
-  const auto is_allowed = [&](char c) { return is_word(c) || inner.find(c) != inner.npos; };
+  const auto is_allowed = [&](char c) { return is_word(c) || inner.contains(c); };
   field.require(!name.empty() && is_word(name.front()) && is_word(name.back()) &&
                     std::ranges::all_of(name, is_allowed),
                 "error.pattern", out);

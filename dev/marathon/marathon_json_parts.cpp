@@ -33,7 +33,7 @@ void label_object(JsonWriter& out, std::string_view key, const std::vector<Label
 void ip_addresses(JsonWriter& out, const std::vector<std::string>& addresses) {
   out.begin_array("ipAddresses");
   for (const std::string& address : addresses) {
-    const bool v6 = address.find(':') != std::string::npos;
+    const bool v6 = address.contains(':');
     out.begin_object().text("ipAddress", address).text("protocol", v6 ? "IPv6" : "IPv4");
     out.end_object();
   }

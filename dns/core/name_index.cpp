@@ -87,7 +87,7 @@ std::size_t NameIndex::search(std::string_view part,
     if (!std::ranges::all_of(bits, is_set)) continue;
     for (const std::string_view name : names_in_block(block.names)) {
       ++compared;
-      if (name.find(part) != std::string_view::npos && !visit(name)) return compared;
+      if (name.contains(part) && !visit(name)) return compared;
     }
   }
   return compared;

@@ -33,7 +33,7 @@ std::size_t expanded_size(std::string_view format) {
 }
 
 HeaderSpace header_space_of_line(std::string_view line) {
-  if (line.find("-header") == std::string_view::npos) return {};
+  if (!line.contains("-header")) return {};
   const std::vector<std::string> words = config_words(line);
   if (words.size() < 4 || (words[1] != "set-header" && words[1] != "add-header")) return {};
   const std::size_t size = kHeaderOverhead + words[2].size() + expanded_size(words[3]);

@@ -72,7 +72,7 @@ bool redirects_other_apps(const PortRules& rules) {
 }
 
 bool is_ambiguous_path(std::string_view path) {
-  return path.find('%') != std::string_view::npos || path.find("//") != std::string_view::npos;
+  return path.contains('%') || path.contains("//");
 }
 
 using Matches = std::map<std::string, Match>;  // by prefix

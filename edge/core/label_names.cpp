@@ -148,7 +148,7 @@ TemplateScope scope_of_template(std::string_view name) noexcept {
 std::vector<std::string_view> labels_required_by(std::string_view name) {
   std::vector<std::string_view> labels;
   for (const Requirement& one : kRequirements) {
-    if (name.find(one.name_part) != std::string_view::npos) labels.push_back(one.label);
+    if (name.contains(one.name_part)) labels.push_back(one.label);
   }
   return labels;
 }

@@ -18,14 +18,14 @@ bool is_letter_or_digit(char c) noexcept {
 
 bool consists_of(std::string_view text, std::string_view others) noexcept {
   return !text.empty() && std::ranges::all_of(text, [others](char c) {
-    return is_letter_or_digit(c) || others.find(c) != std::string_view::npos;
+    return is_letter_or_digit(c) || others.contains(c);
   });
 }
 
 bool is_host(std::string_view text) noexcept {
   if (text.starts_with("*.")) text.remove_prefix(2);
   return text.size() <= kMaxHost && consists_of(text, "-_.") && !text.starts_with('.') &&
-         !text.ends_with('.') && text.find("..") == std::string_view::npos &&
+         !text.ends_with('.') && !text.contains("..") &&
          std::ranges::none_of(text, [](char c) { return c >= 'A' && c <= 'Z'; });
 }
 

@@ -28,8 +28,7 @@ std::string quoted_patterns(Patterns patterns) {
 }
 
 bool contains_any(std::string_view text, Patterns patterns) {
-  return std::ranges::any_of(
-      patterns, [text](std::string_view one) { return text.find(one) != std::string_view::npos; });
+  return std::ranges::any_of(patterns, [text](std::string_view one) { return text.contains(one); });
 }
 
 std::string map_path(std::string_view directory, std::string_view map) {
@@ -115,8 +114,8 @@ bool is_ambiguous(const Routes::Tables& tables, const std::string& name, std::st
                 return segment.substr(0, segment.find_first_of(terminators));
               });
   };
-  if (decoded->find(';') != std::string::npos) rebuild(";");
-  if (decoded->find("//") != std::string::npos || decoded->find('\\') != std::string::npos) {
+  if (decoded->contains(';')) rebuild(";");
+  if (decoded->contains("//") || decoded->contains('\\')) {
     rebuild("");
   }
   const Route* const normalized = match_host(tables, name, *decoded);

@@ -80,7 +80,7 @@ std::vector<std::string> line_words(std::string_view line) {
     const char c = line.front();
     line.remove_prefix(1);
     if (quote == 0 && c == '#') break;
-    if (quote == 0 && kSpace.find(c) != std::string_view::npos) {
+    if (quote == 0 && kSpace.contains(c)) {
       inside = false;
       continue;
     }

@@ -51,8 +51,8 @@ bool is_access_rule(std::string_view line) {
   constexpr auto kDenials = std::to_array<std::string_view>(
       {"auth", "block", "deny", "reject", "reqdeny", "reqideny", "silent-drop", "tarpit"});
   const std::vector<std::string> words = line_words(line);
-  const bool is_header = words.size() > 2 &&
-                         (words[1].ends_with("header") || words[1].find("-h") != std::string::npos);
+  const bool is_header =
+      words.size() > 2 && (words[1].ends_with("header") || words[1].contains("-h"));
   const bool is_harmless = is_one_of(words, "scheme") ||
                            (is_header && is_one_of(words, "http-response")) ||
                            ((is_header || is_one_of(words, "redirect")) &&
@@ -68,7 +68,7 @@ bool is_access_rule(std::string_view line) {
 }  // namespace
 
 bool has_access_rules(std::string_view text) {
-  if (text.find('\0') != std::string_view::npos) return true;  // UTF-16, or a damaged file
+  if (text.contains('\0')) return true;  // UTF-16, or a damaged file
   return std::ranges::any_of(split(text, "\r\n"), is_access_rule);
 }
 
@@ -82,7 +82,11 @@ std::string with_scoped_allow(std::string_view rules) {
       words[1] = "set-var(txn.muster_allowed) bool(1)";
       follows_allow = true;
     }
-    out += is_rule && follows_allow ? "  " + unless_allowed(std::move(words)) : std::string{line};
+    if (is_rule && follows_allow) {
+      out.append("  ").append(unless_allowed(std::move(words)));
+    } else {
+      out += line;
+    }
     out += '\n';
   }
   return out;

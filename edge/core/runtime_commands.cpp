@@ -62,7 +62,7 @@ std::string first_command_error(std::string_view response) {
   while (!response.empty()) {
     const std::string_view line = response.substr(0, response.find('\n'));
     response.remove_prefix(std::min(line.size() + 1, response.size()));
-    const bool done = line.empty() || line.find(" changed from ") != std::string_view::npos ||
+    const bool done = line.empty() || line.contains(" changed from ") ||
                       line.starts_with("no need to change") || line.starts_with("nothing changed");
     if (!done) return std::string{line};
   }

@@ -15,7 +15,7 @@ constexpr std::size_t kNetworksPerLine = 32;  // HAProxy allows 64 words per lin
 std::string escape_regex(std::string_view text) {
   std::string out;
   for (const char c : text) {
-    if (std::string_view{".+*()$"}.find(c) != std::string_view::npos) out += '\\';
+    if (std::string_view{".+*()$"}.contains(c)) out += '\\';
     out += c;
   }
   return out;

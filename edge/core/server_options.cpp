@@ -42,7 +42,7 @@ bool is_sni_expression(std::string_view text) {
 bool is_public_ca_file(std::string_view path) {
   return path == "@system-ca" ||
          ((path.starts_with("/etc/ssl/certs/") || path.starts_with("/etc/haproxy/")) &&
-          consists_of(path, "-_./") && path.find("..") == std::string_view::npos);
+          consists_of(path, "-_./") && !path.contains(".."));
 }
 
 bool is_server_setting(std::string_view name, std::string_view value) {

@@ -107,7 +107,7 @@ bool is_printable_ascii(char c) {
 bool is_header_value(std::string_view text, bool in_request) {
   for (std::size_t i = 0; i < text.size(); ++i) {
     if (!is_printable_ascii(text[i])) return false;
-    if (std::string_view{"\\{}"}.find(text[i]) != std::string_view::npos) return false;
+    if (std::string_view{"\\{}"}.contains(text[i])) return false;
     if (text[i] != '%') continue;
     const std::size_t length = variable_length(text.substr(i), in_request);
     if (length == 0) return false;
@@ -147,7 +147,7 @@ std::size_t append_escaped(std::string_view escape, std::string& word) {
       return 3;
     }
   }
-  if (std::string_view{"nrtx"}.find(escape.front()) != std::string_view::npos) word += '\\';
+  if (std::string_view{"nrtx"}.contains(escape.front())) word += '\\';
   word += escape.front();
   return 1;
 }
@@ -380,7 +380,7 @@ class TemplateReader {
     if (name == "network_allowed") return test == "src" && last == "{network_allowed}";
     // Under another name, the list may be meant as a denylist.
     if (last == "{network_allowed}") out_.ignored.push_back("acl " + name);
-    return name.find('{') == std::string::npos || (test == "path_beg" && last == "{path}") ||
+    return !name.contains('{') || (test == "path_beg" && last == "{path}") ||
            (test == "hdr(x-marathon-app-id)" && last == "{appId}") ||
            test == "http_auth(user_{backend})";
   }

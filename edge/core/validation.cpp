@@ -61,8 +61,7 @@ class RejectionSearch {
 std::string without_external_needs(std::string_view text) {
   std::string out;
   for (const std::string_view line : split(text, "\n")) {
-    if (line.find(" replace-") == std::string_view::npos && !line.contains(kOwnersMap) &&
-        !line.contains(kInternalMap)) {
+    if (!line.contains(" replace-") && !line.contains(kOwnersMap) && !line.contains(kInternalMap)) {
       out.append(line).append("\n");
     }
   }

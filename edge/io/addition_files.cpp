@@ -118,7 +118,7 @@ std::vector<LineProblem> find_line_problems(const AdditionFiles& files,
   (void)validate_files(files, context, &ignored);
   for (const char* name : kRuleFiles) {
     for (const auto& [line, reason] : ignored) {
-      if (!files.contains(name) || files.at(name).find(line) == std::string::npos) continue;
+      if (!files.contains(name) || !files.at(name).contains(line)) continue;
       problems.push_back({name, "has the line `" + line +
                                     "`, which has no effect: " + std::string{trim(reason, ". ")} +
                                     "; move settings for backends to defaults.cfg"});
@@ -140,7 +140,7 @@ void read_additions(const EdgeOptions& options, FileVersions& versions) {
         Reference& reference = previous[path];
         const std::string stamp = version_stamp(path);
         // Rewriting a crt-list is how a job announces renewed certificates, which are not watched.
-        const bool is_crt_list = text.find("crt-list " + path) != std::string::npos;
+        const bool is_crt_list = text.contains("crt-list " + path);
         if (stamp != reference.stamp)
           reference = {stamp, is_crt_list ? stamp : content_digest(path)};
         reference.is_readable = options.permissions.can_read(path);

@@ -85,7 +85,7 @@ std::string parse_accept(std::istringstream& words, bool& v6) {
   unsigned port = 0;
   words >> destination;
   const std::string address = destination.substr(0, destination.find('/'));
-  v6 = address.find(':') != std::string::npos;
+  v6 = address.contains(':');
   const std::string length =
       destination.size() > address.size() ? destination.substr(address.size() + 1) : "";
   const bool digits = length.size() <= 3 && std::all_of(length.begin(), length.end(), [](char c) {

@@ -165,9 +165,7 @@ class Iptables {
 /// Returns true if the table's rules are current and first in their chains.
 bool is_installed(const Table& table, const Listing& found, const std::string& tag) {
   const std::string start = std::string{table.name} + " ";
-  const auto current = [&](const std::string& rule) {
-    return rule.find(" --comment " + tag) != std::string::npos;
-  };
+  const auto current = [&](const std::string& rule) { return rule.contains(" --comment " + tag); };
   const auto own_chain = found.rules.find(start + table.chain);
   if (own_chain == found.rules.end() || own_chain->second.size() != table.chain_rules.size() ||
       !std::all_of(own_chain->second.begin(), own_chain->second.end(), current)) {
@@ -179,8 +177,7 @@ bool is_installed(const Table& table, const Listing& found, const std::string& t
     if (!chain.starts_with(start) || chain == start + table.chain) continue;
     const std::size_t first = wanted[chain];
     const auto tagged = static_cast<std::size_t>(std::count_if(
-        rules.begin(), rules.end(),
-        [](const std::string& rule) { return rule.find(kMark) != std::string::npos; }));
+        rules.begin(), rules.end(), [](const std::string& rule) { return rule.contains(kMark); }));
     if (tagged != first || rules.size() < first ||
         !std::all_of(rules.begin(), rules.begin() + static_cast<std::ptrdiff_t>(first), current)) {
       return false;
@@ -198,7 +195,7 @@ std::string deletions(const char* table, const std::string& chain, const Listing
   for (const auto& [where, rules] : found.rules) {
     if (!where.starts_with(start) || where == start + chain) continue;
     for (const std::string& rule : rules) {
-      if (rule.find(kMark) == std::string::npos) continue;
+      if (!rule.contains(kMark)) continue;
       lines += "-D " + where.substr(start.size()) + rule + "\n";
     }
   }
@@ -225,7 +222,7 @@ std::string dropping_chains(const Listing& found, bool v6) {
     const bool accepts =
         rules != found.rules.end() &&
         std::any_of(rules->second.begin(), rules->second.end(), [](const std::string& rule) {
-          return rule.find(kMark) != std::string::npos && rule.ends_with("-j ACCEPT");
+          return rule.contains(kMark) && rule.ends_with("-j ACCEPT");
         });
     if (accepts) continue;
     lines += std::string{v6 ? "ip6 filter " : "ip filter "} + chain + "\n";

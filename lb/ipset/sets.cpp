@@ -200,7 +200,7 @@ std::string Sets::create(bool v6, bool dry_run) {
       created_.push_back(name);
       continue;
     }
-    const bool exists = problem.find("same name") != std::string::npos;
+    const bool exists = problem.contains("same name");
     if (exists) problem = run({line}, true);
     if (problem.empty()) continue;
     return "ipset " + name + " (" + kind.type + "): " + problem +
@@ -233,7 +233,7 @@ std::string Sets::destroy(bool v6, std::string& removed) {
     const std::string problem = run({"destroy " + name});
     if (problem.empty()) {
       removed += "ipset " + name + "\n";
-    } else if (problem.find("does not exist") == std::string::npos && first.empty()) {
+    } else if (!problem.contains("does not exist") && first.empty()) {
       first = "ipset " + name + ": " + problem;
     }
   }

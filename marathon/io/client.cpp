@@ -7,7 +7,7 @@
 #include "base/io/token.hpp"
 #include "marathon/io/follower.hpp"
 
-// GCC 12 does not see that a coroutine frame's new and delete are a pair.
+// GCC does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 
 namespace muster::marathon {

@@ -12,7 +12,7 @@
 #include "marathon/core/documents.hpp"
 #include "marathon/core/sse.hpp"
 
-// GCC 12 does not see that a coroutine frame's new and delete are a pair.
+// GCC does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 
 namespace muster::marathon {

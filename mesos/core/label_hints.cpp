@@ -31,8 +31,7 @@ std::string similar_vip_label(std::string_view key, std::string_view value) {
 std::string similar_ingress_label(std::string_view key) {
   constexpr std::string_view kStem = "HAPROXY";
   for (const std::size_t size : {kStem.size(), kStem.size() + 1, kStem.size() - 1}) {
-    if (key.size() <= size + 1 ||
-        std::string_view{"_-. "}.find(key[size]) == std::string_view::npos ||
+    if (key.size() <= size + 1 || !std::string_view{"_-. "}.contains(key[size]) ||
         !is_one_typo_apart(key.substr(0, size), kStem)) {
       continue;
     }
@@ -71,7 +70,7 @@ std::string_view traefik_equivalent(std::string_view key) {
   });
   const std::string name = ascii_lower(key);
   for (const auto& [part, label] : kEquivalents) {
-    if (name.find(part) != std::string::npos) return label;
+    if (name.contains(part)) return label;
   }
   return "no equivalent";
 }

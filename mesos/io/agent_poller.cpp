@@ -21,7 +21,7 @@
 #include "mesos/io/redirect.hpp"
 #include "metrics/instruments.hpp"
 
-// GCC 12 does not see that a coroutine frame's new and delete are a pair.
+// GCC does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 
 namespace muster::mesos {

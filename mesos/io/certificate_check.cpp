@@ -6,7 +6,7 @@
 #include "base/io/either.hpp"
 #include "mesos/io/master_client.hpp"
 
-// GCC 12 does not see that a coroutine frame's new and delete are a pair.
+// GCC does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 
 namespace muster::mesos {

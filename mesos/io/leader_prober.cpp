@@ -10,7 +10,7 @@
 #include "base/io/http/ask.hpp"
 #include "base/io/worker.hpp"
 
-// GCC 12 does not see that a coroutine frame's new and delete are a pair.
+// GCC does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 
 namespace muster::mesos {

@@ -8,7 +8,7 @@
 #include "base/text.hpp"
 #include "mesos/core/snapshot.hpp"
 
-// GCC 12 does not see that a coroutine frame's new and delete are a pair.
+// GCC does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 
 namespace muster::mesos {

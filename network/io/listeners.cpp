@@ -51,7 +51,7 @@ std::vector<std::uint64_t> runtime_sockets(std::string_view container_id) {
   const std::string argument = '\0' + std::string{container_id} + '\0';
   std::vector<std::uint64_t> inodes;
   for (const std::string& process : numbered_entries("/proc")) {
-    if (read_system_file(process + "/cmdline").find(argument) == std::string::npos) continue;
+    if (!read_system_file(process + "/cmdline").contains(argument)) continue;
     for (const std::string& descriptor : numbered_entries(process + "/fd")) {
       struct stat info {};
       if (::stat(descriptor.c_str(), &info) == 0 && S_ISSOCK(info.st_mode)) {

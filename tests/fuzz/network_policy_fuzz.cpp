@@ -21,7 +21,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const std::string_view group = text.substr(0, text.find('\n'));
   const auto policy = parse_policy(group, text.substr(group.size()));
   if (!policy) {
-    MUSTER_ASSERT(!policy.error().empty() && policy.error().find('\n') == std::string::npos);
+    MUSTER_ASSERT(!policy.error().empty() && !policy.error().contains('\n'));
     return 0;
   }
   MUSTER_ASSERT(is_group_name(policy->group) && policy->allow.size() <= kMaxAllowEntries);

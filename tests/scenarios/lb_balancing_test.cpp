@@ -126,7 +126,7 @@ TEST_CASE("least_connections: a connection counts once although its first SYN is
       "tcp dport 8080 numgen inc mod 1000000 0 counter drop; }; }'");
   Node node{net.node, {}, weighing_driver()};
   const BusyAndIdle app{net.backends, node, net.client, kVip6};
-  REQUIRE(net.backends.shell("nft list table inet lossy").find("packets 1 ") != std::string::npos);
+  REQUIRE(net.backends.shell("nft list table inet lossy").contains("packets 1 "));
   CHECK(prefers_idle_backend(node, kVip6));
   app.check_held_connections();
 }
@@ -187,9 +187,7 @@ TEST_CASE(
   MUSTER_EXCEPT_IPVS("counting rules");
   const Topology net;
   Node node{net.node, {}, weighing_driver()};
-  const auto counts = [&] {
-    return net.node.shell(list_rules()).find("@open_connections") != std::string::npos;
-  };
+  const auto counts = [&] { return net.node.shell(list_rules()).contains("@open_connections"); };
   node.add(with_policy(3, kLeast, Protocol::udp));
   node.allocate(allocation("web.marathon", "11.0.0.1", "fd01:c::1"));
   CHECK_FALSE(counts());
@@ -203,7 +201,7 @@ TEST_CASE(
   // nft 1.1.3 would corrupt the masks of this chain if it listed them as raw bytes.
   for (const std::string family : {"ip", "ip6"}) {
     const auto rules = net.node.shell("nft list chain " + family + " muster count_connections");
-    CHECK_MESSAGE(rules.find("@th") == std::string::npos, rules);
+    CHECK_MESSAGE(!rules.contains("@th"), rules);
   }
   for (const int task : {1, 2}) {
     node.apply(Node::delta_of({changed(with_policy(task, kLeast), with_policy(task, {}))}));

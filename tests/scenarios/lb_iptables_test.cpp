@@ -110,12 +110,11 @@ TEST_CASE(
       "iptables-legacy -t nat -I PREROUTING -p tcp --dport 80 -j DNAT --to-destination "
       "10.2.0.9:9999");
   const std::string first = "iptables-legacy -t nat -S PREROUTING | sed -n 2p";
-  const bool restored = within(
-      seconds{30}, [&] { return net.node.shell(first).find("muster") != std::string::npos; });
+  const bool restored =
+      within(seconds{30}, [&] { return net.node.shell(first).contains("muster"); });
   CHECK(restored);
   net.client.run([] { CHECK(ask_tcp(at("11.0.0.1:80")) == "10.2.0.1:8080"); });
-  CHECK(net.node.shell("iptables-legacy -t nat -S PREROUTING").find("10.2.0.9:9999") !=
-        std::string::npos);
+  CHECK(net.node.shell("iptables-legacy -t nat -S PREROUTING").contains("10.2.0.9:9999"));
 }
 
 TEST_CASE(
@@ -163,8 +162,8 @@ TEST_CASE("iptables guard: forward_accept lets containers reach VIPs despite DRO
       "for p in iptables ip6tables; do $p-legacy -P INPUT DROP; $p-legacy -P FORWARD DROP; "
       "$p-legacy -A INPUT -p ipv6-icmp -j ACCEPT 2>/dev/null || true; done");
   const auto reaches = [&](const char* to) {
-    return net.client.run([to] { return ask_tcp(at(to), std::chrono::milliseconds{1500}); })
-               .find("error") == std::string::npos;
+    return !net.client.run([to] { return ask_tcp(at(to), std::chrono::milliseconds{1500}); })
+                .contains("error");
   };
   const auto apply = [](Node& node) {
     node.allocate({VipName{"web.marathon"}, ip("11.0.0.1"), ip("fd01:c::1")});
@@ -208,14 +207,13 @@ TEST_CASE("iptables guard: auto selects it without nf_tables, and check reports 
     const auto findings = check_driver("auto", config, helper());
     REQUIRE_FALSE(findings.empty());
     CHECK(findings[0].level == PreflightResult::Level::good);
-    CHECK(findings[0].what.find("ipvs") != std::string::npos);
-    CHECK(findings[0].what.find("iptables") != std::string::npos);
+    CHECK(findings[0].what.contains("ipvs"));
+    CHECK(findings[0].what.contains("iptables"));
     const auto without = check_driver("auto", config, "/nowhere/muster-ipset.sock");
     REQUIRE(without.size() == 1);
     CHECK(without[0].level == PreflightResult::Level::missing);
-    CHECK(without[0].what.find("/nowhere/muster-ipset.sock: No such file") != std::string::npos);
-    CHECK(without[0].remedy.find("systemctl enable --now muster-ipset.socket") !=
-          std::string::npos);
+    CHECK(without[0].what.contains("/nowhere/muster-ipset.sock: No such file"));
+    CHECK(without[0].remedy.contains("systemctl enable --now muster-ipset.socket"));
   });
   const auto server = net.serve("10.2.0.1:8080");
   Node node{net.node, iptables_options(), "auto"};
@@ -256,9 +254,7 @@ TEST_CASE("iptables guard: the status reports a failed repair until it succeeds"
   const std::string expected_rules = netns.shell(list_rules());
   netns.shell(programs.install());
   netns.shell("iptables-legacy -F");
-  CHECK(eventually([&] {
-    return node.status().last_error.find("Could not load match ipvs") != std::string::npos;
-  }));
+  CHECK(eventually([&] { return node.status().last_error.contains("Could not load match ipvs"); }));
   netns.shell(programs.uninstall());
   CHECK(eventually([&] { return netns.shell(list_rules()) == expected_rules; }));
   CHECK(eventually([&] { return node.status().healthy; }));
@@ -298,9 +294,9 @@ TEST_CASE("iptables guard: a failed setup reports its cause, leaves no rules, an
       const auto opened = driver->open(config);
       REQUIRE_FALSE(opened.has_value());
       MESSAGE(opened.error().message() << ": " << driver->detail());
-      CHECK(driver->detail().find(obstacle.expected_error) != std::string::npos);
+      CHECK(driver->detail().contains(obstacle.expected_error));
     });
-    CHECK(netns.shell(list_rules()).find("MUSTER") == std::string::npos);
+    CHECK(!netns.shell(list_rules()).contains("MUSTER"));
     netns.shell(obstacle.fix_command);
     netns.run([&] { CHECK(new_driver("ipvs")->open(config).has_value()); });
   }

@@ -54,8 +54,7 @@ TEST_CASE("fifty namespaces follow a burst of changes") {
   for (const Netns& container : large.containers) {
     const auto is_current = [&] {
       const std::string slots = container.shell("nft list map ip muster slots_tcp");
-      return slots.find("10.2.0.6") != std::string::npos &&
-             slots.find("10.2.0.5") == std::string::npos;
+      return slots.contains("10.2.0.6") && !slots.contains("10.2.0.5");
     };
     REQUIRE(eventually(is_current, kHangLimit));
   }

@@ -48,7 +48,7 @@ BalancerOptions with_frequent_reconciliation() {
 }
 
 bool has_chain(const Netns& netns, const std::string& table, const std::string& chain) {
-  return netns.shell("nft list table " + table).find("chain " + chain + " {") != std::string::npos;
+  return netns.shell("nft list table " + table).contains("chain " + chain + " {");
 }
 
 void check_no_repairs(const Node& node) {
@@ -105,9 +105,9 @@ TEST_CASE("optional rules: the masquerading hook arrives with the first bridge")
   std::string listing;
   REQUIRE(eventually([&] {
     listing = net.node.shell("nft list table ip muster");
-    return listing.find(R"("br0" . "br0")") != std::string::npos;
+    return listing.contains(R"("br0" . "br0")");
   }));
-  CHECK(listing.find("chain postrouting {") != std::string::npos);
+  CHECK(listing.contains("chain postrouting {"));
   CHECK(node.metric("muster_lb_foreign_changes_total") == 0);
 }
 

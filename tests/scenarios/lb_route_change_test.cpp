@@ -108,7 +108,7 @@ TEST_CASE("an address VIP is reachable without a default route and captures no o
   if (on_ipvs()) return;  // it captures the whole address
 
   const auto has_route = [&] {
-    return node.shell(our_routes() + "; " + our_routes("-6")).find(address) != std::string::npos;
+    return node.shell(our_routes() + "; " + our_routes("-6")).contains(address);
   };
   // Without nodad, bind() fails until a kernel worker has cleared the tentative flag.
   scene.net.backends.shell("ip addr add " + address + " dev lo nodad");

@@ -66,7 +66,7 @@ TEST_CASE("the MTU to a VIP follows the MTU of the node's interface") {
   CHECK(mtu_to(node, kVip6) == mtu_to(node, "[fd00:2::1]:80"));
   node.shell("ip link set b0 mtu 1400");
   CHECK(eventually([&] { return mtu_to(node, kVip4) == 1400 && mtu_to(node, kVip6) == 1400; }));
-  CHECK(node.shell(our_routes()).find("advmss 1360") != std::string::npos);
+  CHECK(node.shell(our_routes()).contains("advmss 1360"));
   CHECK(scene.node.metric("muster_lb_foreign_changes_total") == 0);
 }
 
@@ -169,7 +169,7 @@ TEST_CASE("a node without a usable source address reports an error") {
   Node node{net.node, options};
   node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
   CHECK_FALSE(node.status().healthy);
-  CHECK(node.status().last_error.find(named) != std::string::npos);
+  CHECK(node.status().last_error.contains(named));
   net.node.shell("ip addr add 10.2.0.77/24 dev b0");
   CHECK(eventually([&] { return node.status().healthy; }));
   CHECK(node.status().last_error.empty());

@@ -132,15 +132,13 @@ TEST_CASE("an open UDP flow gets responses while the only backend of its VIP is 
   Task unhealthy = server;
   unhealthy.health = Health::unhealthy;
   node.apply(Node::delta_of({changed(server, unhealthy)}));
-  REQUIRE(net.node.shell("nft list set ip muster refused_udp").find("11.9.0.1") !=
-          std::string::npos);
+  REQUIRE(net.node.shell("nft list set ip muster refused_udp").contains("11.9.0.1"));
   CHECK(responds());
 
   // A refused flow gets no response, and must not take up an entry.
   net.node.shell("nft flush map ip muster udp_responses");
   CHECK(net.node.run([] { return ask_udp(at("11.9.0.1:53")); }) != "dns");
-  CHECK(net.node.shell("nft list map ip muster udp_responses").find("elements") ==
-        std::string::npos);
+  CHECK(!net.node.shell("nft list map ip muster udp_responses").contains("elements"));
 
   net.node.shell("nft 'flush chain ip muster own_answers; delete chain ip muster own_answers'");
   CHECK(eventually(responds));

@@ -22,7 +22,7 @@ inline constexpr std::string_view kInvalidNetwork = "172.30.0.0/16";
 inline constexpr std::string_view kUnloadableNetwork = "172.31.0.0/16";
 
 inline bool mentions(std::string_view text, std::string_view word) {
-  return text.find(word) != std::string_view::npos;
+  return text.contains(word);
 }
 
 inline bool mentions(const Files& files, std::string_view word) {

@@ -96,7 +96,7 @@ Result<void> read_rules(netlink::Socket& socket, const TableKey& table, std::str
 
 bool has_legacy_nat() {
   if (const auto names = read_text("/proc/net/ip_tables_names")) {
-    return names->find("nat\n") != std::string::npos;
+    return names->contains("nat\n");
   }
   // Only root can read that file. The kernel loads this module when the table is first used.
   return ::access("/sys/module/iptable_nat", F_OK) == 0;

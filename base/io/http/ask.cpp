@@ -10,7 +10,7 @@
 #include "base/problems.hpp"
 #include "base/try_reserve.hpp"
 
-// GCC 12 does not see that a coroutine frame's new and delete are a pair.
+// GCC does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 
 namespace muster::http {

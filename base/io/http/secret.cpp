@@ -7,7 +7,7 @@
 #include "base/io/state_file.hpp"
 #include "base/io/worker.hpp"
 
-// GCC 12 does not see that a coroutine frame's new and delete are a pair.
+// GCC does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 
 namespace muster::http {

@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <utility>
 
-// GCC 12 does not see that a coroutine frame's new and delete are a pair.
+// GCC does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 
 namespace muster::http {

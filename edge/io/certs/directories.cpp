@@ -114,7 +114,7 @@ SourceFiles read_sources(const fs::path& directory) {
     if (!bytes) {
       (has_certificate_extension(path) ? found.rejected : found.unused)
           .push_back({file, "cannot read the file: " + bytes.error().message()});
-    } else if (has_certificate_extension(path) || text.find("-----BEGIN ") != std::string::npos) {
+    } else if (has_certificate_extension(path) || text.contains("-----BEGIN ")) {
       found.sources.push_back({file, std::move(text)});
     } else {
       found.unused.push_back({file, "unused: " + read_pem(text).problem});

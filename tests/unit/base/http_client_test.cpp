@@ -70,7 +70,7 @@ TEST_CASE("a request has a Host header without a path, and can accept gzip") {
   const std::size_t host = exchange.request.find("Host: 127.0.0.1:");
   REQUIRE(host != std::string::npos);
   CHECK(exchange.request.find('/', host) > exchange.request.find('\r', host));
-  CHECK(exchange.request.find("Accept-Encoding: gzip\r\n") != std::string::npos);
+  CHECK(exchange.request.contains("Accept-Encoding: gzip\r\n"));
   CHECK(exchange.body == "plain");
 }
 
@@ -84,7 +84,7 @@ TEST_CASE("a gzip response is decoded") {
 
 TEST_CASE("the size limit applies to the decoded bytes") {
   const Exchange exchange = fetch_gzip(metrics::gzip(std::string(500'000, 'a')), 100'000);
-  CHECK(exchange.error.find("100000") != std::string::npos);
+  CHECK(exchange.error.contains("100000"));
   CHECK(exchange.body.size() <= 100'000);
 }
 

@@ -145,7 +145,7 @@ TEST_CASE("intended differences from Mesos-DNS are separated from the others") {
   REQUIRE(found.look.size() == 3);
   CHECK(mentions(found.look[0], {"odd.marathon.mesos", "10.0.0.6", "10.0.0.8"}));
   CHECK(mentions(found.look[1], {"old.marathon.mesos", "10.0.0.5"}));
-  CHECK(found.look[2].find("dns.ip_sources = [\"host\", \"netinfo\"]") != std::string::npos);
+  CHECK(found.look[2].contains("dns.ip_sources = [\"host\", \"netinfo\"]"));
   // Port 0, SRV target, master numbers, the scheduler's record, and additional names.
   CHECK(found.better.size() == 5);
 }
@@ -198,7 +198,7 @@ TEST_CASE("zones with different domains are not compared name by name") {
   const auto found = compare_names(zone(R"({"As": {"a.corp.": ["10.0.0.1"]}})", "corp"),
                                    zone(R"({"As": {"a.mesos.": ["10.0.0.1"]}})"));
   REQUIRE(found.look.size() == 1);
-  CHECK(found.look[0].find("dns.domain") != std::string::npos);
+  CHECK(found.look[0].contains("dns.domain"));
 }
 
 }  // namespace

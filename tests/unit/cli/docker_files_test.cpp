@@ -111,7 +111,7 @@ TEST_CASE("removing the docker section also removes the edits inside it") {
 TEST_CASE("an edit is rejected only if it makes a valid configuration invalid") {
   const std::string valid = "mesos.masters = \"http://m:5050\"\n";
   const std::string invalid = valid + "dns_address = \"172.17.0.1\"\n";
-  CHECK(config_edit_error(valid, invalid, "test").find("dns_address") != std::string::npos);
+  CHECK(config_edit_error(valid, invalid, "test").contains("dns_address"));
   CHECK(config_edit_error(valid, valid, "test").empty());
   CHECK(config_edit_error(invalid, invalid, "test").empty());
 }

@@ -66,16 +66,15 @@ TEST_CASE("marathon-lb options without an equivalent produce notes") {
       "PORTS=9090 sse --group a --ssl-certs /a.pem,/b.pem --reload-interval 5 --colour red -x "
       "--dcos-auth-credentials x --marathon https://10.0.0.1");
   REQUIRE(imported.has_value());
-  CHECK(note_on(*imported, "--ssl-certs").find("/etc/muster/certs") != std::string::npos);
-  CHECK(note_on(*imported, "--ssl-certs").find("/a.pem,/b.pem") != std::string::npos);
+  CHECK(note_on(*imported, "--ssl-certs").contains("/etc/muster/certs"));
+  CHECK(note_on(*imported, "--ssl-certs").contains("/a.pem,/b.pem"));
   for (const char* const option : {"PORTS", "--reload-interval", "--colour", "-x", "--health-check",
                                    "--dcos-auth-credentials", "--marathon"}) {
     CHECK_MESSAGE(note_on(*imported, option) != "", option);
   }
   const auto secret = import_marathon_lb("sse --group a --auth-credentials me:hidden");
   REQUIRE(secret.has_value());
-  CHECK((secret->toml + note_on(*secret, "--auth-credentials")).find("hidden") ==
-        std::string::npos);
+  CHECK(!(secret->toml + note_on(*secret, "--auth-credentials")).contains("hidden"));
 }
 
 TEST_CASE("an invalid marathon-lb command line is rejected with the reason") {
@@ -88,7 +87,7 @@ TEST_CASE("an invalid marathon-lb command line is rejected with the reason") {
     CAPTURE(row.line);
     const auto imported = import_marathon_lb(row.line);
     REQUIRE_FALSE(imported.has_value());
-    CHECK(imported.error().find(row.reason) != std::string::npos);
+    CHECK(imported.error().contains(row.reason));
   }
 }
 

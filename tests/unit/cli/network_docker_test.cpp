@@ -36,8 +36,7 @@ TEST_CASE("network docker: the command gives Docker its half, and leaves masquer
   CHECK(docker_command(network, 28) ==
         command + " --opt com.docker.network.bridge.gateway_mode_ipv4=nat-unprotected dcos");
   network.subnet6 = Prefix::parse("fd01:b:0:0:5::/80");
-  CHECK(docker_command(network, 20).find("--ipv6 --subnet fd01:b::5:0:900:580/121") !=
-        std::string::npos);
+  CHECK(docker_command(network, 20).contains("--ipv6 --subnet fd01:b::5:0:900:580/121"));
 }
 
 TEST_CASE("network docker: fails unless Docker's address range is available") {

@@ -214,7 +214,7 @@ TEST_CASE("resolv: install and remove are idempotent, and together change nothin
     FakeHost host{setup.files};
     for (int i = 0; i < 2; ++i) CHECK(host.install() == kGood);
     CHECK(host.commands == setup.command);
-    CHECK(host.read(setup.registration.c_str()).find("127.0.0.1") != std::string::npos);
+    CHECK(host.read(setup.registration.c_str()).contains("127.0.0.1"));
     CHECK(host.upstreams() == "192.0.2.1");
     CHECK(host.values("search") == "corp.example");
     if (setup.name != "systemd-resolved") {
@@ -266,7 +266,7 @@ TEST_CASE("resolv install: a new listen address replaces the old one") {
     REQUIRE(host.install() == kGood);
     host.options.dns.listen = endpoints({"10.0.0.11:53"});
     REQUIRE(host.install() == kGood);
-    for (const auto& [name, text] : host.tree()) CHECK(text.find("127.0.0.1") == std::string::npos);
+    for (const auto& [name, text] : host.tree()) CHECK(!text.contains("127.0.0.1"));
     REQUIRE(host.remove() == kGood);
     CHECK(host.tree() == setup.files);
   }
@@ -333,7 +333,7 @@ TEST_CASE("resolv install: works without a resolv.conf, and ignores a strict uma
             fs::perms::none);
     }
     CHECK(host.remove() == kGood);
-    CHECK(host.read(kConf).find("127.0.0.1") == std::string::npos);
+    CHECK(!host.read(kConf).contains("127.0.0.1"));
   }
 }
 
@@ -445,7 +445,7 @@ TEST_CASE("resolv: the files explain a failed probe") {
     const FakeHost host{row.host};
     REQUIRE(host.install() == kGood);
     host.put(row.change);
-    CHECK(host.cause().find(row.cause) != std::string::npos);
+    CHECK(host.cause().contains(row.cause));
   }
 }
 
@@ -532,8 +532,7 @@ TEST_CASE("resolv install: search domains inside the cluster domains are routed 
                                 "l4lb.thisdcos.directory\n"}})};
   REQUIRE(host.install() == kGood);
   CHECK(host.read(host::kResolvedUnit)
-            .find("muster-dns ~marathon.mesos ~l4lb.thisdcos.directory ~mesos ") !=
-        std::string::npos);
+            .contains("muster-dns ~marathon.mesos ~l4lb.thisdcos.directory ~mesos "));
   host.put({{host::kResolvedServerList, kSettings}});
   CHECK(host.conflict().empty());
 }
@@ -620,8 +619,7 @@ TEST_CASE("resolv: setups of release 0.3.0 follow DHCP, and can be converted or 
       CHECK(host.values("options") == (row.first == "edited file" ? "ndots:2" : ""));
       CHECK(fs::is_symlink(host.options.root / kConf) == (row.first == "resolvconf"));
       CHECK_FALSE(host::is_resolver_installed(host::HostFiles{host.options.root}));
-      for (const auto& file : host.tree())
-        CHECK(file.second.find("127.0.0.1") == std::string::npos);
+      for (const auto& file : host.tree()) CHECK(!file.second.contains("127.0.0.1"));
     }
   }
 }

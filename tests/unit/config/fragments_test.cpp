@@ -33,7 +33,7 @@ TEST_CASE_FIXTURE(Installation, "a configuration file can have 1 MiB") {
   add("large.toml", comment);
   CHECK(error().empty());
   add("large.toml", comment + '#');
-  CHECK(error().find("1 MiB") != std::string::npos);
+  CHECK(error().contains("1 MiB"));
 }
 
 TEST_CASE_FIXTURE(Installation, "conf.d: tables merge, and later values and overrides win") {
@@ -45,7 +45,7 @@ TEST_CASE_FIXTURE(Installation, "conf.d: tables merge, and later values and over
   CHECK(config.values.at("dns.rate_limit") == "5");
   CHECK(config.dns.upstreams.size() == 1);
   CHECK(load_config(main, {{}, {"dns.workers=6"}}).values.at("dns.workers") == "6");
-  CHECK(print_config(main, {}).find("20-b.toml") != std::string::npos);
+  CHECK(print_config(main, {}).contains("20-b.toml"));
 }
 
 TEST_CASE_FIXTURE(Installation, "conf.d: static VIPs accumulate") {
@@ -87,7 +87,7 @@ TEST_CASE("an integer may be quoted, as templates write it") {
   CHECK(load_config(installation.main, {}).dns.workers == 4);
   for (const std::string value : {"\"65\"", "\"4x\"", "\"\"", "4.0", "true"}) {
     installation.add("a.toml", "dns.workers = " + value);
-    CHECK(installation.error().find("dns.workers") != std::string::npos);
+    CHECK(installation.error().contains("dns.workers"));
   }
 }
 

@@ -70,7 +70,7 @@ TEST_CASE("the route to a peer takes precedence over the default route") {
   CHECK(detected_address(machine, {{"10.66.0.3", "gossip.join"}}) == "10.66.0.3");
   const auto own = machine.run([&] { return find_own_address(join, Duration{0}); });
   REQUIRE(own);
-  CHECK(own->reason.find("10.66.0.1 (gossip.join)") != std::string::npos);
+  CHECK(own->reason.contains("10.66.0.1 (gossip.join)"));
   CHECK(own->from_target);
   CHECK_FALSE(machine.run([&] { return find_own_address({}, Duration{0}); })->from_target);
 }

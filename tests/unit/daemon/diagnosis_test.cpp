@@ -79,7 +79,7 @@ TEST_CASE("a host explains why connections to its port fail") {
   CHECK(cause({.udp_sockets = {ip("::")}}).ends_with("for UDP, not for TCP"));
   CHECK(cause({.udp_sockets = {ip("::")}}, Protocol::udp).empty());
   CHECK(cause({.tcp_listeners = {ip("::")}}, Protocol::udp).ends_with("for TCP, not for UDP"));
-  CHECK(cause({.tcp_listeners = {ip("::")}, .unaccepted = 3}).find("frozen") != std::string::npos);
+  CHECK(cause({.tcp_listeners = {ip("::")}, .unaccepted = 3}).contains("frozen"));
   CHECK(cause({.dropping_chain = "ip filter INPUT"}).starts_with("firewall chain ip filter INPUT"));
   CHECK(cause({.tcp_listeners = {ip("::")}, .translating_chain = "ip nat PREROUTING"})
             .starts_with("NAT chain ip nat PREROUTING"));

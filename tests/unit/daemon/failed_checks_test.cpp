@@ -47,7 +47,7 @@ TEST_CASE("blocked UDP is reported with the configured gossip ports") {
                                        two_members(MemberStatus::daemon_down, "7001"));
   REQUIRE(checks.size() == 2);
   testing::check_mentions(checks[0].remedy, {"7000", "7001"});
-  CHECK(checks[0].remedy.find("61420") == std::string::npos);
+  CHECK(!checks[0].remedy.contains("61420"));
 }
 
 }  // namespace

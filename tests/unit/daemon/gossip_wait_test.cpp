@@ -25,7 +25,7 @@ TEST_CASE("status --wait: a node without peers passes only if it can be the firs
   CHECK(gossip_gate_reasons(gossip).empty());
   SUBCASE("rejected") {
     gossip.rejection = "wrong key";
-    CHECK(gossip_gate_reasons(gossip).find("wrong key") != std::string::npos);
+    CHECK(gossip_gate_reasons(gossip).contains("wrong key"));
   }
   SUBCASE("the previous run had peers") {
     gossip.had_peers = true;

@@ -283,11 +283,10 @@ TEST_CASE("docs/reference/limits.md lists the limits in the code, and each has a
     page.erase(std::string{line.name});
     for (const std::size_t limit : {line.limit, line.second_limit}) {
       CAPTURE(limit);
-      const bool listed = cell.find(format_count(limit)) != std::string::npos ||
-                          cell.find(format_bytes(limit)) != std::string::npos;
+      const bool listed = cell.contains(format_count(limit)) || cell.contains(format_bytes(limit));
       CHECK((listed || limit == 0));
     }
-    CHECK(tests.find('"' + std::string{line.test} + '"') != std::string::npos);
+    CHECK(tests.contains('"' + std::string{line.test} + '"'));
   }
   for (const auto& [row, constant] : kStaticVipRows) {
     CHECK(page[row] == format_count(static_vip_limit(constant)));
@@ -317,8 +316,7 @@ TEST_CASE("docs/reference/limits.md lists all monitored kernel limits") {
     CHECK(std::ranges::find(named, '`' + std::string{limit.name} + '`') != named.end());
   }
   CHECK(lb::LimitWatch::kWarn == 0.8);
-  CHECK(read(fs::path{testing::source_dir()} / "docs/reference/limits.md").find("80%") !=
-        std::string::npos);
+  CHECK(read(fs::path{testing::source_dir()} / "docs/reference/limits.md").contains("80%"));
 }
 
 }  // namespace

@@ -12,7 +12,7 @@ namespace muster::testing {
 inline void check_mentions(std::string_view message, const std::vector<std::string>& identifiers) {
   const std::string text{message};
   for (const std::string& identifier : identifiers) {
-    CHECK_MESSAGE(text.find(identifier) != std::string::npos, identifier, " is not in: ", text);
+    CHECK_MESSAGE(text.contains(identifier), identifier, " is not in: ", text);
   }
 }
 

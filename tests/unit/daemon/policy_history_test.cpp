@@ -128,9 +128,8 @@ class PolicyNode {
 
   bool reports_conflict() const {
     const auto problems = describe_closed_containers(*local_);
-    return std::ranges::any_of(problems, [](const std::string& text) {
-      return text.find("conflicting") != std::string::npos;
-    });
+    return std::ranges::any_of(
+        problems, [](const std::string& text) { return text.contains("conflicting"); });
   }
 
   LocalPolicy& local() { return *local_; }

@@ -101,7 +101,7 @@ TEST_CASE("a container with two groups calls VIPs as its first one, and is repor
   local.index.apply(testing::added(task), {}, changes);
   const std::vector<std::string> problems = local.unprotected_apps(TimePoint{} + Duration{60'000});
   REQUIRE(problems.size() == 1);
-  CHECK(problems.front().find("(b, front)") != std::string::npos);
+  CHECK(problems.front().contains("(b, front)"));
 }
 
 TEST_CASE("a container without a file is closed at both of its addresses") {
@@ -132,7 +132,7 @@ TEST_CASE("a container without a file is closed at both of its addresses") {
         local.verdicts({.addresses = {caller}, .agent_addresses = {}, .destinations = {to}});
     REQUIRE(verdicts.size() == 1);
     CHECK(verdicts.front().verdict == "denied");
-    CHECK(verdicts.front().reason.find("mu09000102") != std::string::npos);
+    CHECK(verdicts.front().reason.contains("mu09000102"));
   }
 }
 

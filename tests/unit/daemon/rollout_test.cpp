@@ -134,7 +134,7 @@ TEST_CASE("a deployment is complete when all tasks are ready, and otherwise has 
   CHECK(unfinished_reason({task(old_id)}, "web", since(1471132786)).empty());  // clock skew
   const std::string too_old = unfinished_reason({task(old_id)}, "web", since(1471132787));
   testing::check_mentions(too_old, {"/v2/queue"});
-  REQUIRE(too_old.find(old_id) != std::string::npos);
+  REQUIRE(too_old.contains(old_id));
 
   const auto unready = task("web.01cffedd-61b2-11e9-9ba0-70b3d5800001", TaskState::staging);
   CHECK(unfinished_reason({task(old_id), unready}, "web", since(1471132787))

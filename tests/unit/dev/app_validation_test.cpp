@@ -34,7 +34,7 @@ std::vector<std::string> definitions_in(const fs::path& path) {
     at += kStart.size();
     std::string block = page.substr(at, page.find("```", at) - at);
     const bool is_object = block[block.find_first_not_of(' ')] == '{';
-    if (is_object && block.find(R"("id": "/)") != std::string::npos) {
+    if (is_object && block.contains(R"("id": "/)")) {
       definitions.push_back(std::move(block));
     }
   }

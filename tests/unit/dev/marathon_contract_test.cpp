@@ -84,7 +84,7 @@ void add_app(Shapes& out, json::object app, bool is_complete = true) {
 void add_events(Shapes& out, const std::string& stream, std::string_view text = "") {
   std::istringstream lines{stream};
   for (std::string line; std::getline(lines, line);) {
-    if (!line.starts_with("data: ") || line.find(text) == std::string::npos) continue;
+    if (!line.starts_with("data: ") || !line.contains(text)) continue;
     json::object event = normalize(json::parse(line.substr(6))).as_object();
     if (json::value* plan = event.if_contains("plan")) {
       plan->as_object().stable_erase("original");  // Marathon 1.8 omits these

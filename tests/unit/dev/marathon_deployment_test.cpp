@@ -133,7 +133,7 @@ TEST_CASE("unsupported requests say so and change nothing") {
   const json::value before = get(driver, "/v2/apps");
   const auto check_refusal = [](const ApiResponse& response, int status) {
     CHECK(response.status == status);
-    CHECK_MESSAGE(response.body.find("does not support") != std::string::npos, response.body);
+    CHECK_MESSAGE(response.body.contains("does not support"), response.body);
   };
   for (const std::string filter : {"id", "label", "cmd"}) {
     check_refusal(driver.send("GET", "/v2/apps?" + filter + "=other"), 400);

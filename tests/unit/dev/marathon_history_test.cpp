@@ -103,7 +103,7 @@ void remove_checks_during_kills(std::vector<Event>& events) {
   }
   std::map<std::string, double> ends;
   for (const auto& [instance, event] : last_condition) {
-    if (event->text.find(" Killed") != std::string::npos) ends[instance] = event->time;
+    if (event->text.contains(" Killed")) ends[instance] = event->time;
   }
   std::erase_if(events, [&ends](const Event& event) {
     const auto end = ends.find(event.subject);
@@ -295,6 +295,6 @@ TEST_CASE("the comparison with a history fails if the emulator gets a different 
     }
     const std::string found = "\n" + lines(differences(recording, changed));
     INFO(std::string{test.history}, ": ", std::string{test.find}, found);
-    CHECK(found.find(std::string{"\n"} + test.expected) != std::string::npos);
+    CHECK(found.contains(std::string{"\n"} + test.expected));
   }
 }

@@ -191,7 +191,7 @@ class Replay {
     });
     for (const std::string& task : tasks) {
       const bool has_mesos_check =
-          url == "/v2/pods" || json::serialize(definition).find("MESOS_HTTP") != std::string::npos;
+          url == "/v2/pods" || json::serialize(definition).contains("MESOS_HTTP");
       inputs_[task].push_front(
           {time + 1, MesosState::running, has_mesos_check ? std::optional{true} : std::nullopt});
       inputs_[task].push_front({time + 1, MesosState::staging});
@@ -232,7 +232,7 @@ class Replay {
       if (text_of(line.at("data"), "taskStatus") == "TASK_RUNNING") {
         running_times_.try_emplace(text_of(line.at("data"), "taskId"), time);
       }
-      if (text_of(line, "event").find("health") != std::string::npos) {
+      if (text_of(line, "event").contains("health")) {
         result_times_[instance.empty() ? text_of(line.at("data"), "taskId") : instance].insert(
             time);
       }
@@ -430,8 +430,7 @@ bool is_marathon_event(const json::value& line) {
 }
 
 bool is_task_kill(const json::value& line) {
-  return text_of(line, "method") == "DELETE" &&
-         text_of(line, "url").find("/tasks/") != std::string::npos;
+  return text_of(line, "method") == "DELETE" && text_of(line, "url").contains("/tasks/");
 }
 
 bool is_app_list(const json::value& line) {

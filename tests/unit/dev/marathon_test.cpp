@@ -81,7 +81,7 @@ TEST_CASE("failures in the grace period leave an empty result, and later ones ki
   CHECK(driver.kills() == Types{task.task_id});
   CHECK(driver.event_types() ==
         Types{"failed_health_check_event", "unhealthy_instance_kill_event"});
-  CHECK(driver.last_event.find(R"("reason":"503 Service Unavailable")") != std::string::npos);
+  CHECK(driver.last_event.contains(R"("reason":"503 Service Unavailable")"));
   result = first_result(driver);
   CHECK(result.at("consecutiveFailures") == 3);
   CHECK(result.at("lastFailureCause") == "no answer");
@@ -202,8 +202,8 @@ TEST_CASE("the emulator serves Marathon's API routes, event filters and authenti
   CHECK(get("/ping").body == "pong\n");
   CHECK(json::parse(get("/v2/leader").body).at("leader") == "h:8080");
   CHECK(json::parse(get("/v2/info").body).at("frameworkId") == "F-0000");
-  CHECK(get("/v2/apps").body.find("\"tasks\"") == std::string::npos);
-  CHECK(get("/v2/apps?embed=apps.tasks").body.find("\"tasks\"") != std::string::npos);
+  CHECK(!get("/v2/apps").body.contains("\"tasks\""));
+  CHECK(get("/v2/apps?embed=apps.tasks").body.contains("\"tasks\""));
   CHECK(json::parse(get("/v2/apps//shop/web?embed=app.tasks").body)
             .at("app")
             .at("tasks")

@@ -144,11 +144,10 @@ void add_app(Facts& facts, json::object app, const std::string& sent) {
   Facts own;
   add_facts(own, "app " + text(app, "/id"), app);
   for (auto& [path, value] : own) {
-    const bool is_service_port =
-        path.ends_with(".servicePort") ||
-        (path.ends_with(".port") && path.find(".portDefinitions.") != path.npos);
+    const bool is_service_port = path.ends_with(".servicePort") ||
+                                 (path.ends_with(".port") && path.contains(".portDefinitions."));
     const int port = is_service_port ? std::stoi(value) : 0;
-    if (port >= 10000 && sent.find(std::to_string(port)) == sent.npos) value = "assigned";
+    if (port >= 10000 && !sent.contains(std::to_string(port))) value = "assigned";
   }
   facts.merge(own);
 }
@@ -347,7 +346,7 @@ TEST_CASE("the README lists each known difference from the recorded definitions"
   std::ifstream file{std::string{source_dir()} + "/dev/README.md"};
   const std::string readme{std::istreambuf_iterator<char>{file}, {}};
   for (const KnownDifference& known : known_differences()) {
-    CHECK_MESSAGE(readme.find("\n- **" + known.name + ":**") != readme.npos, known.name);
+    CHECK_MESSAGE(readme.contains("\n- **" + known.name + ":**"), known.name);
   }
 }
 

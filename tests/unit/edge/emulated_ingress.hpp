@@ -109,7 +109,7 @@ class EmulatedIngress {
     const bool has_rule =
         loaded_.at(std::string{kMainFile}).contains("field(3,|) -m str " + guard + " }");
     if (has_rule && !knows_password(client, guard)) return "401";
-    const std::string main = send(field(route, 0), client);
+    std::string main = send(field(route, 0), client);
     const std::string canary = send(field(route, 4), client);
     if (canary == "503" || canary == main) return main;
     return main == "503" ? canary : main + ' ' + canary;

@@ -136,7 +136,7 @@ TEST_CASE("edge in HAProxy: maps send requests where marathon-lb's own rules do"
       REQUIRE(expected.starts_with("HTTP/1.1 "));
       const std::string response = haproxy.send_request("new", request);
       // A path with repeated slashes is rejected if it could match another route.
-      const bool ambiguous = request.find("//") != std::string::npos;
+      const bool ambiguous = request.contains("//");
       if (!ambiguous || !response.starts_with("HTTP/1.1 400")) REQUIRE(response == expected);
     }
   });
@@ -200,7 +200,7 @@ TEST_CASE("edge in HAProxy: look_up() predicts the response to every request") {
       const std::string response =
           haproxy.send_request("web", line + " HTTP/1.1\r\nHost: " + host + "\r\n");
       INFO(line, " for ", host, ": expected ", expected, ", got ", response);
-      REQUIRE(response.find(expected) != std::string::npos);
+      REQUIRE(response.contains(expected));
     }
   });
 }
@@ -239,7 +239,7 @@ struct Served {
 };
 
 bool has(const std::string& text, const std::string& part) {
-  return text.find(part) != std::string::npos;
+  return text.contains(part);
 }
 
 TEST_CASE("edge in HAProxy: every frontend requires the password") {

@@ -75,7 +75,7 @@ std::string random_notation(std::string_view text, std::mt19937_64& random) {
     } else if (notation == 3) {
       word += {'\\', 'x', kHex[code / 16], kHex[code % 16]};
     } else {
-      if (special.find(c) != std::string_view::npos) word += '\\';
+      if (special.contains(c)) word += '\\';
       word += c;
     }
   }
@@ -98,7 +98,7 @@ std::string backend_lines(const AppRules& rules) {
 std::string without_lines(std::string_view text, std::string_view part) {
   std::string out;
   for (const std::string_view line : split(text, "\n")) {
-    if (line.find(part) == std::string_view::npos) out.append(line).append("\n");
+    if (!line.contains(part)) out.append(line).append("\n");
   }
   return out;
 }
@@ -107,7 +107,7 @@ std::string without_lines(std::string_view text, std::string_view part) {
 std::string random_directive(const std::string& value, std::mt19937_64& random) {
   const bool is_request = random() % 2 == 0;
   const auto form = random() % 3;
-  if (form == 0 && value.find('\t') == std::string::npos) {  // this form trims tabs
+  if (form == 0 && !value.contains('\t')) {  // this form trims tabs
     return (is_request ? "reqadd " : "rspadd ") + random_notation("x-value: " + value, random);
   }
   return std::string{is_request ? "http-request" : "http-response"} +
@@ -165,7 +165,7 @@ void check_header_values(std::uint64_t seed) {
                                 "GET /" + std::to_string(index) + " HTTP/1.1\r\nHost: a\r\n");
   };
   const std::string plain = get(0);
-  REQUIRE(plain.find("x-before: 1\r\nx-after: 2\r\n") != std::string::npos);
+  REQUIRE(plain.contains("x-before: 1\r\nx-after: 2\r\n"));
   for (std::size_t i = 0; i < accepted.size(); ++i) {
     const std::string response = get(i + 1);
     INFO(backends[i + 1], response);

@@ -70,7 +70,7 @@ TEST_CASE("an operator's lines that would crash HAProxy are reported with a reme
     CAPTURE(row.text);
     const std::string message = complaint(row.text);
     for (const std::string& identifier : row.identifiers) {
-      CHECK(message.find(identifier) != std::string::npos);
+      CHECK(message.contains(identifier));
     }
     messages += message + '\n';
   }

@@ -137,7 +137,7 @@ TEST_CASE("edge: the main file changes only while one port adds large headers") 
   add_app("medium", 700);
   CHECK(node.files.at("haproxy.cfg") == original);
   const Task large = add_app("large", 1100);
-  CHECK(node.files.at("haproxy.cfg").find("tune.maxrewrite") != std::string::npos);
+  CHECK(node.files.at("haproxy.cfg").contains("tune.maxrewrite"));
   cluster.erase(large);
   node.reconcile(cluster.take());
   CHECK(node.files.at("haproxy.cfg") == original);
@@ -178,9 +178,9 @@ TEST_CASE("edge: muster's unit can try the configuration, which has no regular e
   settings.directory = "/edge";
   settings.acme_thumbprint = "thumb";
   const std::string text = main_config_text(settings, {}, {});
-  CHECK(text.find("].thumb") != std::string::npos);
+  CHECK(text.contains("].thumb"));
   for (const char* const word : {" reg", "regsub", "_reg", "replace-"}) {
-    CHECK_MESSAGE(text.find(word) == std::string::npos, word);
+    CHECK_MESSAGE(!text.contains(word), word);
   }
 }
 
@@ -189,9 +189,7 @@ TEST_CASE("edge: HAProxy knows all maps, whatever it listens to") {
   settings.directory = "/edge";
   settings.http = settings.https = 0;
   for (const std::string_view map : all_maps()) {
-    CHECK_MESSAGE(
-        main_config_text(settings, {}, {}).find('/' + std::string{map} + ')') != std::string::npos,
-        map);
+    CHECK_MESSAGE(main_config_text(settings, {}, {}).contains('/' + std::string{map} + ')'), map);
   }
 }
 
@@ -488,7 +486,7 @@ TEST_CASE("edge proxy: an app gets its dedicated section with the next reload") 
   CHECK(node.proxy.reload_reason(node.haproxy.mark()).empty());
   const std::string after = node.backend_of("app1.example.org");
   CHECK(is_dedicated_backend(after));
-  CHECK(node.files.at("backends/" + after + ".cfg").find("balance source") != std::string::npos);
+  CHECK(node.files.at("backends/" + after + ".cfg").contains("balance source"));
 }
 
 TEST_CASE("edge proxy: an app that HAProxy rejects is excluded until its settings change") {
@@ -689,11 +687,12 @@ TEST_CASE("edge proxy: an app's port binds to the edge's address unless the app 
     REQUIRE(own != node.files.end());
     return own->second;
   };
-  CHECK(text().find("  bind 10.0.0.1:7000 accept-proxy\n"
-                    "  bind [fd00::1]:7000 v6only accept-proxy\n") != std::string::npos);
+  CHECK(
+      text().contains("  bind 10.0.0.1:7000 accept-proxy\n"
+                      "  bind [fd00::1]:7000 v6only accept-proxy\n"));
   CHECK(bound_ports(text()).contains(port(7000)));
   labels["HAPROXY_0_BIND_ADDR"] = "10.0.0.9";
-  CHECK(text().find("\n  bind 10.0.0.9:7000 v4v6 accept-proxy\n") != std::string::npos);
+  CHECK(text().contains("\n  bind 10.0.0.9:7000 v4v6 accept-proxy\n"));
   CHECK(bound_ports(text()).contains(port(7000)));
 }
 
@@ -712,7 +711,7 @@ TEST_CASE("edge proxy: an app's dedicated port is opened once, for one app") {
   put("/d", 80, 80, {{"HAPROXY_0_BIND_OPTIONS", "tfo"}});  // the edge's own
   node.reconcile(cluster.take());
   const std::string& main = node.files.at("haproxy.cfg");
-  CHECK(main.find("bind 0.0.0.0:10000-10004\n  bind 0.0.0.0:10006-10100\n") != std::string::npos);
+  CHECK(main.contains("bind 0.0.0.0:10000-10004\n  bind 0.0.0.0:10006-10100\n"));
   const auto opened = [&] {
     std::string binds;
     for (const auto& [name, text] : node.files) {
@@ -721,8 +720,8 @@ TEST_CASE("edge proxy: an app's dedicated port is opened once, for one app") {
     }
     return binds;
   };
-  CHECK(opened().find("  bind 0.0.0.0:10005 accept-proxy\n") != std::string::npos);
-  CHECK(opened().find("  bind 10.0.0.9:7000\n") != std::string::npos);
+  CHECK(opened().contains("  bind 0.0.0.0:10005 accept-proxy\n"));
+  CHECK(opened().contains("  bind 10.0.0.9:7000\n"));
   CHECK(std::ranges::count(opened(), '\n') == 2);
   const Bind taken{port(7000), IpAddress{IpAddress::V4{10, 0, 0, 9}}};
   CHECK(node.proxy.wanted_binds().contains(taken));

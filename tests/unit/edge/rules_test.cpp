@@ -145,7 +145,7 @@ TEST_CASE("edge rules: invalid labels are reported and fail safely") {
     CAPTURE(row.problem);
     const AppRules rules = rules_of("/app", row.labels);
     CHECK(shown(rules) == row.expected);
-    CHECK(problems(rules).find(row.problem) != std::string::npos);
+    CHECK(problems(rules).contains(row.problem));
     messages += problems(rules);
   }
   muster::testing::check_golden("edge-label-errors", messages);
@@ -177,7 +177,7 @@ TEST_CASE("edge rules: an invalid access rule denies all clients") {
         "  use_backend {backend} if host_{cleanedUpHostname} { src 10.0.0.0/8 }"}},
       {{"HAPROXY_TOO_LONG", ""}},
   };
-  REQUIRE(kGood.find("xxx") != std::string::npos);
+  REQUIRE(kGood.contains("xxx"));
   for (const Labels& row : rows) {
     Labels labels = row;
     labels.emplace("HAPROXY_0_VHOST", "a.org");
@@ -185,7 +185,7 @@ TEST_CASE("edge rules: an invalid access rule denies all clients") {
     const AppRules rules = rules_of("/app", labels);
     CHECK(shown(rules) == "none");
     CHECK_FALSE(rules.problems.empty());
-    CHECK(problems(rules).find("xxx") == std::string::npos);  // no password in a log
+    CHECK(!problems(rules).contains("xxx"));  // no password in a log
   }
 }
 
@@ -201,7 +201,7 @@ TEST_CASE("edge rules: ports are counted as the app declares them") {
   const Labels labels{{"HAPROXY_1_VHOST", "a.org"}, {"HAPROXY_2_VHOST", "b.org"}};
   const AppRules rules = read_rules("/app", labels, {}, ports, {{"*"}});
   CHECK(shown(rules) == "tcp | http a.org");  // service ports are unknown without Marathon
-  CHECK(problems(rules).find("HAPROXY_2_") != std::string::npos);
+  CHECK(problems(rules).contains("HAPROXY_2_"));
 
   const AppRules strict =
       read_rules("/app", {{"HAPROXY_1_ENABLED", "true"}}, {}, ports, {{"*"}, true});
@@ -242,7 +242,7 @@ TEST_CASE("edge rules: a port that exceeds the host or path limit is not served"
   const AppRules more = read(64, kMaxPortRoutes / 64 + 1);
   CHECK(more.ports.empty());
   for (const char* identifier : {"HAPROXY_0_VHOST", "64", "65", "4096"}) {
-    CHECK(problems(more).find(identifier) != std::string::npos);
+    CHECK(problems(more).contains(identifier));
   }
 }
 

@@ -93,8 +93,8 @@ TEST_CASE("an operator's file that HAProxy cannot read is reported without valid
   CHECK(rig.run([](const Edge& edge) {
     const auto& refused = edge.status().rejected_files;
     return refused.size() == 1 && refused.begin()->first == "defaults.cfg" &&
-           refused.begin()->second.find("/etc/503.secret") != std::string::npos &&
-           edge.proxy().settings().additions.global.find("maxconn 7") != std::string::npos;
+           refused.begin()->second.contains("/etc/503.secret") &&
+           edge.proxy().settings().additions.global.contains("maxconn 7");
   }));
 }
 

@@ -100,8 +100,8 @@ TEST_CASE(
       find_rejected_fragments(parts, [&](std::span<const ConfigFragment> some) -> ValidationResult {
         const std::string text =
             validation_config_text(settings, some, haproxy.path() + "/trial.pem");
-        CHECK(text.find("/a.pem") == std::string::npos);
-        CHECK(text.find(" replace-") == std::string::npos);
+        CHECK(!text.contains("/a.pem"));
+        CHECK(!text.contains(" replace-"));
         return haproxy.rejects(text) ? "[x] : refused" : "";
       });
   CHECK(found.base_error.empty());

@@ -98,12 +98,12 @@ TEST_CASE("a request is repeated once if the helper exits") {
 TEST_CASE("a missing helper, a timeout and a malformed response produce different errors") {
   Client unconnected{"/nowhere/muster-ipset.sock"};
   CHECK(unconnected.request("rules", 5).error() == Errc::no_ipset_helper);
-  CHECK(unconnected.detail().find("/nowhere/muster-ipset.sock: No such file") != std::string::npos);
+  CHECK(unconnected.detail().contains("/nowhere/muster-ipset.sock: No such file"));
 
   const FakeHelper malformed{[](const std::string&) { return "220 smtp.example ready"; }};
   Client malformed_client{malformed.path()};
   CHECK(malformed_client.request("rules", 5).error().value() == EINVAL);
-  CHECK(malformed_client.detail().find(malformed.path()) != std::string::npos);
+  CHECK(malformed_client.detail().contains(malformed.path()));
 
   std::promise<void> timed_out;
   const FakeHelper slow{[release = timed_out.get_future().share()](const std::string&) {

@@ -57,8 +57,7 @@ TEST_CASE("a response at the size limit is accepted, and a larger one is ignored
   REQUIRE(fixture.wait_for_health("a=unhealthy"));
   fixture.server().apps["/a"] = sized(CheckOutcome::passed, 4001);
   fixture.server().event("health_status_changed_event", "/a");
-  REQUIRE(fixture.until(
-      [&] { return fixture.status().last_error.find("4000 bytes") != std::string::npos; }));
+  REQUIRE(fixture.until([&] { return fixture.status().last_error.contains("4000 bytes"); }));
   CHECK(fixture.health_summary() == "a=unhealthy");
 }
 
@@ -153,7 +152,7 @@ TEST_CASE("a wrong password is reported once and retried after a long backoff") 
   fixture.run_for(Duration{100});
   CHECK(fixture.server().requests.size() == 1);
   CHECK(fixture.status().last_error.starts_with(fixture.server().url() + ": 401: "));
-  CHECK(fixture.status().last_error.find("rejected") != std::string::npos);
+  CHECK(fixture.status().last_error.contains("rejected"));
   CHECK(fixture.has_metric("muster_marathon_problems_total{kind=\"credentials\"} 1"));
   CHECK(fixture.has_metric("muster_marathon_requests_total{result=\"denied\"} 1"));
 }
@@ -182,7 +181,7 @@ TEST_CASE("a server that is not ready is retried") {
   fixture.server().info = R"({"version":"1.8.222","frameworkId":null})";
   fixture.start();
   REQUIRE(fixture.until([&] { return fixture.status().state == "waiting"; }));
-  CHECK(fixture.status().last_error.find("framework ID") != std::string::npos);
+  CHECK(fixture.status().last_error.contains("framework ID"));
   fixture.server().info = R"({"version":"1.8.222","frameworkId":"F","elected":true})";
   CHECK(fixture.wait_for_health("a=healthy"));
 }

@@ -124,8 +124,7 @@ class ClientFixture {
     return out;
   }
   bool has_metric(const std::string& line) const {
-    return prometheus::TextSerializer{}.Serialize(registry.Collect()).find(line + "\n") !=
-           std::string::npos;
+    return prometheus::TextSerializer{}.Serialize(registry.Collect()).contains(line + "\n");
   }
 
   boost::asio::io_context context;

@@ -102,8 +102,7 @@ TEST_CASE("a denied request is reported with its path") {
   ClientFixture fixture;
   respond(fixture.server(), "/v2/apps", http_response("403 Forbidden", "{}"));
   fixture.start();
-  CHECK(fixture.until(
-      [&] { return fixture.status().last_error.find("/v2/apps") != std::string::npos; }));
+  CHECK(fixture.until([&] { return fixture.status().last_error.contains("/v2/apps"); }));
 }
 
 TEST_CASE("an app that a proxy forbids is read from the app list") {

@@ -36,12 +36,11 @@ TEST_CASE("the launch queue and the last failure are read only for the selected 
     return fixture.client->explain_launches({"/a", "/b"})[id];
   };
   REQUIRE(fixture.until([&] {
-    return text("/a").find("exit 1") != std::string::npos &&
-           fixture.server().request_count("/v2/apps/b") > 1;
+    return text("/a").contains("exit 1") && fixture.server().request_count("/v2/apps/b") > 1;
   }));
-  CHECK(text("/a").find("784 s") != std::string::npos);
+  CHECK(text("/a").contains("784 s"));
   CHECK(text("/b").ends_with(": InsufficientCpus"));
-  CHECK(text("/b").find("exit 1") == std::string::npos);  // of an earlier version
+  CHECK(!text("/b").contains("exit 1"));  // of an earlier version
 }
 
 TEST_CASE("an app is unqueued if it is in a deployment, and a valid queue omits it") {
@@ -97,8 +96,8 @@ TEST_CASE("all apps are read once, and then only the app of each event") {
   REQUIRE(fixture.wait_for_health(""));
   const std::string& events = fixture.server().requests.at(1);
   CHECK(events.starts_with("GET /v2/events?"));
-  CHECK(events.find("event_type=event_stream_attached") != std::string::npos);
-  CHECK(events.find("Accept: text/event-stream\r\n") != std::string::npos);
+  CHECK(events.contains("event_type=event_stream_attached"));
+  CHECK(events.contains("Accept: text/event-stream\r\n"));
   CHECK(fixture.has_metric("muster_marathon_apps 1"));
   CHECK(fixture.has_metric("muster_marathon_answering 1"));
   CHECK(fixture.has_metric("muster_marathon_events_total{type=\"app_terminated_event\"} 1"));
@@ -202,8 +201,7 @@ TEST_CASE("a new leader without results changes no task's health") {
   CHECK(fixture.client->status().reachable);
   CHECK(fixture.until([&] {
     const std::string error = fixture.status(leader).last_error;
-    return error.starts_with(fixture.server(leader).url() + ": 503: ") &&
-           error.find("leader") != std::string::npos;
+    return error.starts_with(fixture.server(leader).url() + ": 503: ") && error.contains("leader");
   }));
   fixture.server(next).apps["/bad"] = app_text("bad", CheckOutcome::passed, 10, 2);
   fixture.server(next).event("health_status_changed_event", "/bad");
@@ -280,11 +278,11 @@ TEST_CASE(
     fixture.server(1).event("health_status_changed_event", "/a");
     REQUIRE(fixture.wait_for_health("a=unhealthy"));
     for (const std::string& request : fixture.server(0).requests) {
-      CHECK(request.find("Authorization: Basic") != std::string::npos);
+      CHECK(request.contains("Authorization: Basic"));
     }
     REQUIRE_FALSE(fixture.server(1).requests.empty());
     for (const std::string& request : fixture.server(1).requests) {
-      CHECK((request.find("Authorization") != std::string::npos) == listed);
+      CHECK((request.contains("Authorization")) == listed);
     }
     if (!listed) CHECK(fixture.server(1).request_count("/v2/apps") == 0);
   }

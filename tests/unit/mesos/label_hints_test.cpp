@@ -52,7 +52,7 @@ TEST_CASE("a hint never contains the label's value") {
     key.replace(rng.below(key.size()), rng.below(3), rng.below(3),
                 static_cast<char>(rng.below(256)));
     const std::string hint = misspelled_label_hint(key, "/secret:80");
-    CHECK(hint.find("secret") == std::string::npos);
+    CHECK(!hint.contains("secret"));
     if (!hint.empty()) ++hints;
   }
   CHECK(hints > 100);

@@ -200,9 +200,9 @@ TEST_CASE("the error for an invalid redirect is one line of valid UTF-8") {
     observed.start();
     const Observer::Status& status = observed.observer->status();
     REQUIRE(observed.until([&] { return !status.last_error.empty(); }));
-    CHECK(status.last_error.find("redirect") != std::string::npos);
+    CHECK(status.last_error.contains("redirect"));
     CHECK(simdjson::validate_utf8(status.last_error));
-    CHECK(status.last_error.find('\n') == std::string::npos);
+    CHECK(!status.last_error.contains('\n'));
   }
 }
 

@@ -95,8 +95,8 @@ TEST_CASE("a task of each scheduler gets a VIP by the label that the manual show
   for (const Row& row : rows) {
     CAPTURE(row.scheduler);
     const std::string line = "| " + std::string{row.scheduler} + " | ";
-    REQUIRE(text.find(line) != std::string::npos);
-    CHECK(text.substr(text.find(line), 200).find(row.example) != std::string::npos);
+    REQUIRE(text.contains(line));
+    CHECK(text.substr(text.find(line), 200).contains(row.example));
     const Read parsed = read(row.task);
     CHECK(parsed.vips == std::vector<std::string>{"31005 tcp web.marathon:80"});
     CHECK(parsed.problems.empty());

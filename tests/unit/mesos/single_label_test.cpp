@@ -93,6 +93,6 @@ TEST_CASE("an arbitrary task ID splits into a prefix of itself and its incarnati
     const Incarnation incarnation = incarnation_of(id);
     REQUIRE(text.starts_with(incarnation.instance));
     if (incarnation.number != 0) REQUIRE(text.ends_with(std::to_string(incarnation.number)));
-    REQUIRE(uuid_time_ms(id).has_value() == (text.find(kTimeUuid) != std::string::npos));
+    REQUIRE(uuid_time_ms(id).has_value() == (text.contains(kTimeUuid)));
   }
 }

@@ -327,7 +327,7 @@ TEST_CASE("an error in all instances of an app is reported once and counted for 
   CHECK(problems.left_out() == 0);
   CHECK(problems.repeated().at("vip_label") == 2 * 1199);
   for (std::size_t i = 0; i < 3; ++i) {
-    CHECK(problems.sentence(i).find("web.") == std::string::npos);
+    CHECK(!problems.sentence(i).contains("web."));
   }
 }
 

@@ -23,7 +23,7 @@ inline Reply empty_stream() {
 }
 
 inline bool has_text(const std::string& text, std::string_view part) {
-  return text.find(part) != std::string::npos;
+  return text.contains(part);
 }
 
 /// A private CA, a server's TLS context, and a client's files.

@@ -60,7 +60,7 @@ TEST_CASE("a range is public unless it is entirely within a private range") {
 
 TEST_CASE("the router ID of an IPv6-only node is a valid unicast address") {
   const auto has_id = [](const char* address, const std::string& id) {
-    return bird_config({.node_v6 = ip(address)}).find("router id " + id + ';') != std::string::npos;
+    return bird_config({.node_v6 = ip(address)}).contains("router id " + id + ';');
   };
   CHECK(has_id("fd00::a00:102", "10.0.1.2"));
   CHECK(has_id("fd00::1:0:0", "1.0.0.0"));

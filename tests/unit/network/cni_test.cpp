@@ -77,8 +77,7 @@ TEST_CASE("cni: what is wrong is named, with the specification's number") {
     const auto config = decode_config(row.text);
     REQUIRE_FALSE(config.has_value());
     CHECK(config.error().code == row.code);
-    CHECK_MESSAGE(config.error().message.find(row.part) != std::string::npos,
-                  config.error().message);
+    CHECK_MESSAGE(config.error().message.contains(row.part), config.error().message);
   }
 }
 
@@ -108,10 +107,9 @@ TEST_CASE("cni: answers have the form of their version") {
       R"("routes":[{"dst":"::/0","gw":"fd01::1"}]},"dns":{"nameservers":["9.0.5.1"]}})"
       "\n");
   const std::string middle = encode(attachment, "0.4.0");
-  CHECK(
-      middle.find(R"({"interface":1,"address":"9.0.5.2/32","gateway":"9.0.5.1","version":"4"})") !=
-      std::string::npos);
-  CHECK(encode(attachment, "1.0.0").find(R"("version")") == std::string::npos);
+  CHECK(middle.contains(
+      R"({"interface":1,"address":"9.0.5.2/32","gateway":"9.0.5.1","version":"4"})"));
+  CHECK(!encode(attachment, "1.0.0").contains(R"("version")"));
   CHECK(encode(Error{Code::try_again, "\"later\""}, "0.1.0") ==
         R"({"cniVersion":"0.1.0","code":11,"msg":"\"later\""})"
         "\n");

@@ -40,7 +40,7 @@ TEST_CASE("DC/OS's overlay: each fault is named") {
     const auto given = decode_overlay_state(text);
     return given ? std::string{"read"} : given.error();
   };
-  CHECK(fault("<html>").find("JSON") != std::string::npos);
+  CHECK(fault("<html>").contains("JSON"));
   CHECK(fault("{}").starts_with("agents: "));
   CHECK(fault(state("172.17.0.4", "master")).starts_with("agents[0].ip: "));
   CHECK(fault(state("9.0.1.0/24", "9.0.1/24")).starts_with("agents[0].overlays[0].subnet: "));

@@ -47,8 +47,8 @@ TEST_CASE("network files: each fault of node.json is named") {
     if (!file) messages += file.error() + '\n';
     return file ? std::string{"read"} : file.error();
   };
-  CHECK(fault("").find("JSON") != std::string::npos);
-  CHECK(fault("[]").find("JSON") != std::string::npos);
+  CHECK(fault("").contains("JSON"));
+  CHECK(fault("[]").contains("JSON"));
   CHECK(fault("{}").starts_with("version: "));
   CHECK(fault(R"({"version":2})").starts_with("version: "));
   CHECK(fault(R"({"version":1,"networks":{}})").starts_with("networks: "));
@@ -78,8 +78,8 @@ TEST_CASE("network files: each fault of node.json is named") {
     CHECK(fault(with(row.members)).starts_with(std::string{"networks[0]."} + row.key + ": "));
   }
   const std::string overlap = fault(with(R"("subnets":["9.0.4.0/23","9.0.5.0/24"])"));
-  CHECK(overlap.find("9.0.4.0/23") != std::string::npos);
-  CHECK(overlap.find("9.0.5.0/24") != std::string::npos);
+  CHECK(overlap.contains("9.0.4.0/23"));
+  CHECK(overlap.contains("9.0.5.0/24"));
   muster::testing::check_golden("network-node-file-errors", messages);
 }
 
@@ -94,11 +94,11 @@ TEST_CASE("network files: networks that share addresses are refused") {
   CHECK(validation_error(file).empty());
   file.networks.push_back(file.networks.front());
   file.networks[1].cluster = prefix("10.1.0.0/16");  // only the name conflicts
-  CHECK(validation_error(file).find("blue") != std::string::npos);
+  CHECK(validation_error(file).contains("blue"));
   file.networks[1].name = "green";
   file.networks[1].cluster = prefix("9.1.0.0/16");
-  CHECK(validation_error(file).find("blue") != std::string::npos);
-  CHECK(validation_error(file).find("green") != std::string::npos);
+  CHECK(validation_error(file).contains("blue"));
+  CHECK(validation_error(file).contains("green"));
   file.networks[1].cluster = prefix("10.1.0.0/16");
   CHECK(validation_error(file).empty());
   file.networks.resize(kMaxNetworks + 1, file.networks.front());

@@ -16,7 +16,7 @@ TEST_CASE("invalid policy labels are rejected with the offending text") {
     CAPTURE(group);
     const auto policy = parse_policy(group, "");
     REQUIRE_FALSE(policy.has_value());
-    CHECK(policy.error().find("MUSTER_GROUP") != std::string::npos);
+    CHECK(policy.error().contains("MUSTER_GROUP"));
   }
   CHECK(parse_policy(std::string(kMaxGroupName, 'a'), "").has_value());
   CHECK_FALSE(parse_policy(std::string(kMaxGroupName + 1, 'a'), "").has_value());
@@ -27,7 +27,7 @@ TEST_CASE("invalid policy labels are rejected with the offending text") {
     CAPTURE(entry);
     const auto policy = parse_policy("shop", std::string{"db, "} + entry);
     REQUIRE_FALSE(policy.has_value());
-    CHECK(policy.error().find(entry) != std::string::npos);
+    CHECK(policy.error().contains(entry));
   }
 }
 
@@ -78,7 +78,7 @@ TEST_CASE("random egress blocks keep their meaning in normal form") {
                              pick({"", " except a", "\texcept a,b , c\r"});
     CAPTURE(text);
     const std::vector<EgressBlock> blocks = parse_egress_entry(text);
-    REQUIRE(blocks.size() == (text.find("udp,tcp") == std::string::npos ? 1 : 2));
+    REQUIRE(blocks.size() == (!text.contains("udp,tcp") ? 1 : 2));
     for (const EgressBlock& block : blocks) {
       CHECK(parse_egress_entry(to_string(block)) == std::vector{block});
     }
