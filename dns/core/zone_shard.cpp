@@ -30,7 +30,9 @@ void ShardWriter::copy(ShardView from, std::size_t first, std::size_t last) {
   const std::uint32_t start = from.offset(first);
   const auto here = static_cast<std::uint32_t>(nodes_.size());
   keys_.insert(keys_.end(), from.key_at(first), from.key_at(last));
-  for (std::size_t i = first; i < last; ++i) offsets_.push_back(from.offset(i) - start + here);
+  offsets_.resize(keys_.size());
+  std::uint32_t* copied = offsets_.data() + offsets_.size() - (last - first);
+  for (std::size_t i = first; i < last; ++i) *copied++ = from.offset(i) - start + here;
   nodes_.append(reinterpret_cast<const char*>(from.nodes()) + start, from.offset(last) - start);
 }
 
