@@ -18,11 +18,17 @@ add_executable(muster-cni io/cni/attach.cpp io/cni/check.cpp io/cni/detach.cpp i
 target_include_directories(muster-cni PRIVATE ${PROJECT_SOURCE_DIR})
 set_target_properties(muster-cni PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})
 target_link_libraries(muster-cni PRIVATE muster_options)
+if(MUSTER_PRIVATE_LIBSTDCXX)
+  set_target_properties(muster-cni PROPERTIES INSTALL_RPATH $ORIGIN/../../lib/muster)  # from libexec/cni
+endif()
 find_library(MUSTER_JSON_ARCHIVE libboost_json.a)
 if(MUSTER_SANITIZE OR MUSTER_PORTABLE OR NOT MUSTER_JSON_ARCHIVE)
   target_link_libraries(muster-cni PRIVATE muster::network::io)
 else()
-  set_target_properties(muster-cni PROPERTIES MUSTER_STATIC ON SKIP_BUILD_RPATH ON INSTALL_RPATH "")  # a search path crashes it
+  set_target_properties(muster-cni PROPERTIES MUSTER_STATIC ON)
+  if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")  # only optimized builds are static, and a search path crashes them
+    set_target_properties(muster-cni PROPERTIES SKIP_BUILD_RPATH ON INSTALL_RPATH "")
+  endif()
   target_link_options(muster-cni PRIVATE -Wl,--gc-sections)
   foreach(part network_io network_core base_netlink base_system base)  # as files, which bring no shared libraries along
     target_link_libraries(muster-cni PRIVATE $<TARGET_FILE:muster_${part}>)
