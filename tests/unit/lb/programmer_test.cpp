@@ -210,6 +210,30 @@ TEST_CASE("what the kernel was told after the state was kept outlives a restart"
     CHECK(served() == Set{"192.168.0.1:80", "192.168.0.2:80"});
     CHECK_FALSE(programmer.trust());
   }
+  SUBCASE("a saved drain of the only backend that locality selects refuses no connection") {
+    VipLabel label = literal("10.1.0.1", 80);
+    label.policy.locality = VipPolicy::Locality::node;
+    Task local = task("1", {label}, {"192.168.0.1:80"});
+    Task remote = task("2", {label}, {"192.168.0.2:80"});
+    local.agent_addresses = {ip("192.168.0.1")};
+    remote.agent_addresses = {ip("192.168.0.2")};
+    const auto restart = [&](bool has_crashed) {
+      SoleProgrammer next{driver, Policy::random};
+      (void)next.table().set_node({ip("192.168.0.1")});
+      next.adopt(*driver.read());
+      next.update(delta_of({added(local), added(remote)}));
+      if (has_crashed) next.doubt();
+      REQUIRE(settle(next, driver));
+    };
+    restart(false);
+    REQUIRE(served() == Set{"192.168.0.1:80"});
+    local.exclusion = Exclusion::drained;
+    restart(true);
+    CHECK(served() == Set{"192.168.0.2:80"});
+    remote.exclusion = Exclusion::drained;
+    restart(true);
+    CHECK(served().empty());
+  }
   SUBCASE("a doubtful backend is better than none") {
     programmer.trust();
     REQUIRE(settle(programmer, driver));
