@@ -168,7 +168,8 @@ TcpInfo tcp_info(netlink::Bytes flow) {
   return {.state = netlink::find(tcp, CTA_PROTOINFO_TCP_STATE).u8().value_or(0),
           // Conntrack relaxes its window checks for such a connection.
           .has_missed_handshake = has_flag(IP_CT_TCP_FLAG_BE_LIBERAL),
-          .has_client_closed_first = has_flag(IP_CT_TCP_FLAG_CLOSE_INIT)};
+          .has_client_closed_first = has_flag(IP_CT_TCP_FLAG_CLOSE_INIT),
+          .has_unacknowledged_data = has_flag(IP_CT_TCP_FLAG_DATA_UNACKNOWLEDGED)};
 }
 
 Result<void> delete_flow(netlink::Socket& socket, Family family, netlink::Bytes attributes) {

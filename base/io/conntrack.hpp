@@ -23,6 +23,7 @@ struct TcpInfo {
   std::uint8_t state = 0;  // TCP_CONNTRACK_*
   bool has_missed_handshake = false;
   bool has_client_closed_first = false;
+  bool has_unacknowledged_data = false;  // from the client
 };
 /// Reads the attributes of a flow. A flow without TCP state gives the defaults.
 TcpInfo tcp_info(netlink::Bytes flow);

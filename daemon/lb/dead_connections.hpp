@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <vector>
 
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/steady_timer.hpp>
@@ -37,6 +38,13 @@ class DeadConnections {
   boost::asio::awaitable<void> keep_silent();
   boost::asio::awaitable<void> reset_suspects();
 
+  /// Tests the servers in `results.untested` by their clients' unacknowledged data, and adds them
+  /// to the other sets. A client behind NAT or a firewall sends no keepalive, because no SYN
+  /// reaches it.
+  boost::asio::awaitable<lb::KeepaliveResults> test_by_senders(lb::KeepaliveResults results);
+  /// Removes the connections without unacknowledged data, or all after an error.
+  boost::asio::awaitable<lb::TcpConnections> keep_unacknowledged(lb::TcpConnections connections);
+
   /// Runs `work` on the conntrack thread, and adds its CPU time to the round's.
   boost::asio::awaitable<void> run_metered(std::function<void()> work);
   lb::TcpConnections connections_to(const lb::DepartedEndpoints& departed) const;
@@ -50,6 +58,7 @@ class DeadConnections {
   boost::asio::steady_timer timer_;
   lb::DepartedTasks departed_;
   lb::DepartedEndpoints suspects_;
+  std::vector<Prefix> routed_;  // as of the round's start; see lb::RoutedRanges
   /// As of the round's start. A later connection may lead to a successor at the same endpoint.
   lb::TcpConnections connections_;
 };

@@ -18,7 +18,6 @@ using muster::nft::octets_of;
 
 constexpr const char* kConvertSet = "to_convert";  // the client's next ACK becomes a keepalive
 constexpr const char* kResetSet = "to_reset";      // the client's segments are rejected
-constexpr const char* kWatchedSet = "watched";     // the server's segments are recorded
 constexpr std::uint64_t kClientTimeoutMs = 1000;
 constexpr std::uint64_t kResultLifetimeMs = 30'000;
 constexpr std::uint32_t kMaxElements = 65'535;  // five times the SYNs of kResultLifetimeMs

@@ -19,6 +19,7 @@ inline constexpr std::uint32_t kResetPriority = kWakePriority + 2;
 /// real port, the kernel would assign the client's ACK to that socket instead of forwarding it.
 inline constexpr std::uint8_t kPortBit = 1;
 
+inline constexpr const char* kWatchedSet = "watched";        // the server's segments are recorded
 inline constexpr const char* kUnansweredSet = "unanswered";  // nothing has followed the keepalive
 inline constexpr const char* kAnsweredSet = "answered";  // the server has sent more than a reset
 
