@@ -61,9 +61,8 @@ void read_direct_return(Section& lb, Config::Lb& out) {
              {"Relay outside clients of the VIPs with the [policy](../guides/vips.md#policies) "
               "`direct_return` to the tasks' nodes, over UDP port 61423. Set it on all nodes"});
   if (!out.direct_return) return;
-  if (std::ranges::none_of(out.outside, [](const Prefix& one) { return one.address.is_v4(); })) {
-    lb.fail("direct_return", "false, unless lb.outside lists the clients' IPv4 networks");
-  }
+  if (out.outside.empty())
+    lb.fail("direct_return", "false, unless lb.outside lists the clients' networks");
   if (out.driver == "ipvs") lb.fail("direct_return", "false, unless lb.driver is nft, bpf or auto");
 }
 

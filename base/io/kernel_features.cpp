@@ -72,10 +72,12 @@ constexpr std::array kDescriptions{
     Description{F::vxlan, Probe::link, "vxlan", "VXLAN", "vxlan", "VXLAN"},
     Description{F::nft_dup_ipv4, Probe::expression, "dup", "nftables IPv4 packet duplication",
                 "nft_dup_ipv4", "NFT_DUP_IPV4", NFPROTO_IPV4},
+    Description{F::nft_dup_ipv6, Probe::expression, "dup", "nftables IPv6 packet duplication",
+                "nft_dup_ipv6", "NFT_DUP_IPV6", NFPROTO_IPV6},
 };
 
 /// An error's value has one bit for each feature, above the range of errno values.
-constexpr unsigned kFirstBit = 12;
+constexpr unsigned kFirstBit = 11;
 static_assert(kFirstBit + kDescriptions.size() <= 31);
 constexpr unsigned bit_of(KernelFeature feature) {
   return 1U << (kFirstBit + static_cast<unsigned>(feature));

@@ -30,6 +30,7 @@ enum class KernelFeature : std::uint8_t {
   veth,
   vxlan,
   nft_dup_ipv4,
+  nft_dup_ipv6,
 };
 using KernelFeatures = std::set<KernelFeature>;
 

@@ -24,7 +24,7 @@ using config::Config;
 
 /// Returns one client of a range. The route to 0.0.0.0 is local.
 IpAddress sample_client(const Prefix& range) {
-  return range.length == 0 ? rtnl::remote_address(Family::v4) : range.address;
+  return range.length == 0 ? rtnl::remote_address(range.address.family()) : range.address;
 }
 
 std::string loose_rp_filter_fix(const std::string& interface) {
@@ -46,14 +46,22 @@ bool has_rp_filter_drops() {
   return false;
 }
 
-void check_relay_modules(std::vector<PreflightResult>& found) {
+void check_relay_modules(const Config& config, std::vector<PreflightResult>& found) {
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (!socket) return;  // the drivers' sections report that
-  const KernelFeatures missing = find_missing_features(
-      *socket, {KernelFeature::vxlan, KernelFeature::nft_dup_ipv4, KernelFeature::nft_fib_ipv4});
-  if (missing.empty()) return;
-  found.push_back({PreflightResult::Level::missing, "direct return cannot work on this kernel",
-                   missing_features_error(missing).message()});
+  const auto require = [&](const KernelFeatures& features, const char* failure) {
+    const KernelFeatures missing = find_missing_features(*socket, features);
+    if (missing.empty()) return;
+    found.push_back(
+        {PreflightResult::Level::missing, failure, missing_features_error(missing).message()});
+  };
+  require({KernelFeature::vxlan, KernelFeature::nft_dup_ipv4, KernelFeature::nft_fib_ipv4},
+          "direct return cannot work on this kernel");
+  if (std::ranges::any_of(config.lb.outside,
+                          [](const Prefix& one) { return one.address.is_v6(); })) {
+    require({KernelFeature::nft_dup_ipv6, KernelFeature::nft_fib_ipv6},
+            "direct return cannot relay IPv6 on this kernel");
+  }
 }
 
 /// A strict `all` or `default` is harmless, because the daemon puts the device into loose mode.
@@ -76,13 +84,15 @@ void check_client_routes(const Prefix& clients, const std::string& uplink,
     return clients.contains(route.destination.address) ||
            route.destination.contains(clients.address);
   };
-  const auto routes = rtnl::routes(*socket, Family::v4, {.type = RTN_UNICAST, .keep = overlaps});
+  const auto routes =
+      rtnl::routes(*socket, clients.address.family(), {.type = RTN_UNICAST, .keep = overlaps});
   if (routes && routes->empty()) {
     found.push_back({PreflightResult::Level::missing,
                      "this node has no route to the outside clients " + clients.to_string() +
                          ", so its tasks cannot respond to them",
                      "run: ip route add " + clients.to_string() + " via ROUTER"});
   }
+  if (clients.address.is_v6()) return;  // IPv6 has no rp_filter
   // The node cannot know on which interface the router sends it the VIP range.
   const auto egress = firewall::find_egress(sample_client(clients));
   if (egress && egress->link != uplink && network::has_strict_rp_filter(uplink) &&
@@ -134,14 +144,15 @@ std::vector<PreflightResult> check_direct_return(const Config& config,
   using Level = PreflightResult::Level;
   std::vector<PreflightResult> found;
   if (!config.lb.enabled || !config.lb.direct_return) return found;
-  check_relay_modules(found);
+  check_relay_modules(config, found);
   check_tunnel_rp_filter(found);
   check_tunnel_port(config, found);
   const auto own = config.node.own();
   for (const Prefix& clients : config.lb.outside) {
-    if (!clients.address.is_v4() || !own || !own->is_v4()) continue;
+    if (!own || !own->is_v4()) continue;
     check_client_routes(clients, network::interface_with_address(*own), found);
-    advise_on_client_firewall(config, *own, clients, found);
+    // A task on the host network has only the IPv4 address of its Mesos agent.
+    if (clients.address.is_v4()) advise_on_client_firewall(config, *own, clients, found);
   }
   // Only the daemon knows whether the other nodes' packets arrive.
   for (const api::Problem& problem : daemon_problems) {

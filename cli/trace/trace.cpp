@@ -189,7 +189,8 @@ void check_vip_requests(const api::VipReport& vip, const Endpoint& address,
   check_requests({address}, *url, "answer", steps);
 }
 
-/// Masquerading still serves the clients, so it only warns. It is normal for an IPv6 address.
+/// Masquerading still serves the clients, so it only warns. It is normal for an IPv6 address
+/// without IPv6 clients.
 void report_return_mode(const api::VipReport& vip, TraceReport& steps) {
   if (!vip.direct_return.has_value()) return;
   const api::DirectReturn& mode = *vip.direct_return;

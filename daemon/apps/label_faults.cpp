@@ -82,11 +82,11 @@ AppFactList find_masquerading_apps(const lb::Balancer& balancer, const AppTracke
   using lb::MasqueradeReason;
   std::map<std::string, AppFinding> findings;  // by app ID
   for (const Vip& vip : balancer.table().direct_return_vips()) {
-    if (!vip.endpoint.address.is_v4()) continue;  // every named VIP also has an IPv6 address
     const auto mode = balancer.return_mode(vip);
     // A node that cannot relay has a problem of its own.
     if (!mode || mode->is_direct() || mode->reason == MasqueradeReason::cannot_relay) continue;
     if (mode->reason == MasqueradeReason::pending) continue;  // part of every app's start
+    if (mode->reason == MasqueradeReason::ipv6) continue;     // every named VIP has an IPv6 address
     if (!is_publisher && mode->reason != MasqueradeReason::disabled) continue;
     const std::string label = balancer.targets_of(vip).label;
     const std::string cause = "on node " + node + ", VIP " + label +

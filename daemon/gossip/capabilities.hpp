@@ -22,6 +22,10 @@ inline constexpr std::string_view kPolicySettingsPrefix = "settings-";
 /// The node can relay for direct return. Unlike a record, this needs no signing key, and it ends
 /// with a rollback. No name of a Docker bridge contains the plus sign.
 inline constexpr std::string_view kRelayCapability = "+dsr";
+// A node advertises only one of these three. Each contains the previous one, and so implies it.
+/// The node's rules also support standbys and kMaxReturnNodes, unlike those of release 0.9.0.
+inline constexpr std::string_view kCurrentRelayCapability = "+dsr2";
+inline constexpr std::string_view kIpv6RelayCapability = "+dsr26";
 
 inline bool has_capability(const Member& member, std::string_view capability) {
   return member.tag_contains(kCapabilitiesTag, capability);

@@ -66,8 +66,8 @@ class GossipModule final : public Module, private cluster::CoordinatorIo {
   void set_tag(std::string_view key, std::string_view value);
   /// Like set_tag(), but other nodes see all the changes together.
   void set_tags(const Tags& tags);
-  /// Adds kRelayCapability to this node's capabilities, or removes it.
-  void set_can_relay(bool can_relay);
+  /// Advertises one of the relay constants of capabilities.hpp, or none if `capability` is empty.
+  void set_relay_capability(std::string_view capability);
   /// Replicates the pending records of the cluster state and of all owners.
   void flush();
   void write(cluster::OwnShards shards);
@@ -170,7 +170,7 @@ class GossipModule final : public Module, private cluster::CoordinatorIo {
 
   Tags election_tags_;
   Tags tags_;
-  bool can_relay_ = false;
+  std::string_view relay_capability_;
   std::vector<std::string> key_ids_;  // the first key encrypts
   Status status_;
   gossip::MemberList own_members_;  // of the last election, without other clusters

@@ -80,7 +80,7 @@ void BgpModule::update_lease(Family family) {
     (void)network::revoke_vip_lease(family);
   } else {
     obstacle = balancer_obstacle();
-    if (obstacle.empty() && family == Family::v4) obstacle = direct_return_.obstacle();
+    if (obstacle.empty()) obstacle = direct_return_.obstacle();
   }
   if (obstacle.empty()) {
     const Result<void> renewed = network::renew_vip_lease(family);

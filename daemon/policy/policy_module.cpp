@@ -122,8 +122,9 @@ void PolicyModule::advertise() {
     words.append(" ").append(settings_capability(runtime_.config.policy));
   }
   if (runtime_.config.edge.enabled) words.append(" ").append(kIngressCapability);
-  const std::size_t limit = gossip::kMaxMetadataText -
-                            (runtime_.config.lb.direct_return ? kRelayCapability.size() + 1 : 0);
+  const std::size_t limit =
+      gossip::kMaxMetadataText -
+      (runtime_.config.lb.direct_return ? kIpv6RelayCapability.size() + 1 : 0);
   for (const ContainerNetwork& network : runtime_.config.networks.all) {
     const std::string bridge = ' ' + network::docker_bridge_name(network.name);
     if (network.docker && words.size() + bridge.size() <= limit) words += bridge;

@@ -13,6 +13,7 @@
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
 #include "base/text.hpp"
+#include "cluster/core/network_part.hpp"
 #include "daemon/gossip/capabilities.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/lb/lb_module.hpp"
@@ -32,6 +33,30 @@ constexpr Duration kRelayBatchTime{10};
 /// The pause grows, so that planning uses one part in this many of the control thread.
 constexpr int kRelayCostFactor = 20;
 
+/// Mesos and gossip may use different networks.
+std::set<IpAddress> mesos_and_gossip_addresses(const Member& member, const ClusterState& state) {
+  const auto& agents = state.view().agents();
+  const auto agent = agents.find(AgentId{std::string{member.tag(kAgentKey).value_or("")}});
+  std::set<IpAddress> addresses;
+  if (agent != agents.end()) addresses.insert_range(agent->second->addresses);
+  for (const Endpoint& endpoint : member.endpoints) addresses.insert(endpoint.address);
+  return addresses;
+}
+
+/// Returns the IPv6 addresses by which network policy or Mesos knows a node.
+std::set<IpAddress> ipv6_addresses(const Member& member, const ClusterState& state) {
+  std::set<IpAddress> addresses = mesos_and_gossip_addresses(member, state);
+  if (member.agent_endpoint) addresses.insert(member.agent_endpoint->address);
+  if (const auto part = cluster::network_part(member)) addresses.insert(part->address);
+  std::erase_if(addresses, [](const IpAddress& address) { return address.is_v4(); });
+  return addresses;
+}
+
+std::string describe(const lb::relay::Obstacle& obstacle) {
+  return obstacle.cause.empty() && !obstacle.ipv6_cause.empty() ? "for IPv6, " + obstacle.ipv6_cause
+                                                                : obstacle.cause;
+}
+
 }  // namespace
 
 DirectReturnModule::DirectReturnModule(Runtime& runtime, const ClusterState& state,
@@ -40,7 +65,8 @@ DirectReturnModule::DirectReturnModule(Runtime& runtime, const ClusterState& sta
       state_{state},
       gossip_{gossip},
       lb_{lb},
-      planner_{*Prefix::parse(runtime.config.lb.vip_range_v4)} {}
+      planners_{lb::ReturnPlanner{*Prefix::parse(runtime.config.lb.vip_range_v4)},
+                lb::ReturnPlanner{*Prefix::parse(runtime.config.lb.vip_range_v6)}} {}
 
 void DirectReturnModule::take_over_kernel() {
   // Without load balancing, the kernel state may belong to another daemon on this host.
@@ -66,20 +92,36 @@ void DirectReturnModule::take_over_kernel() {
     return;
   }
   relay_.emplace(std::move(*relay));
-  if (const auto inherited = relay_->adopt()) {
-    planner_.adopt(inherited->services, inherited->nodes, Clock::now());
-    planner_.adopt_senders(inherited->senders, Clock::now());
-    std::map<Vip, lb::ReturnMode> modes;
-    for (const Vip& vip : inherited->direct) modes.try_emplace(vip);
-    lb_.running_balancer()->set_return_modes(std::move(modes));
-    is_inherited_ = true;
-    gossip_.set_can_relay(true);
+  if (const auto inherited = relay_->adopt()) adopt(*inherited);
+}
+
+void DirectReturnModule::adopt(const lb::relay::Relay::Inherited& inherited) {
+  const TimePoint now = Clock::now();
+  const bool relays_ipv6 = inherited.tables.v6 && has_ipv6_clients();
+  std::map<Vip, lb::ReturnMode> modes;
+  for (const Family family : lb::relay::kBothFamilies) {
+    if (family == Family::v6 && !relays_ipv6) continue;
+    const lb::relay::Relay::InheritedTable& table = *inherited.tables[family];
+    planners_[family].adopt(table.services, inherited.nodes, now);
+    if (table.occupied) planners_[family].adopt_occupied(*table.occupied, now);
+    for (const Vip& vip : table.direct) modes.try_emplace(vip);
   }
+  planners_.v4.adopt_senders(inherited.senders, now);
+  lb_.running_balancer()->set_return_modes(std::move(modes));
+  is_inherited_ = true;
+  gossip_.set_relay_capability(!inherited.tables.v4->occupied ? kRelayCapability
+                               : relays_ipv6                  ? kIpv6RelayCapability
+                                                              : kCurrentRelayCapability);
+}
+
+bool DirectReturnModule::has_ipv6_clients() const {
+  return std::ranges::any_of(runtime_.config.lb.outside,
+                             [](const Prefix& range) { return range.address.is_v6(); });
 }
 
 void DirectReturnModule::start(TaskGroup& tasks) {
   if (!relay_) return;
-  auto watch = nft::TableWatch::open({nft::kReturnTable}, {relay_->table_port()});
+  auto watch = nft::TableWatch::open({nft::kReturnTable}, relay_->table_ports());
   if (!watch) return set_obstacle({"cannot watch nftables: " + watch.error().message()});
   thread_.emplace("relay");
   lb_.running_balancer()->on_settled([this] { wake(); });
@@ -123,21 +165,29 @@ bool DirectReturnModule::may_program() const {
 void DirectReturnModule::read_members() {
   const gossip::MemberList members = gossip_.advertised_members();
   if (std::exchange(member_list_, members) == members) return;
-  const bool had_peer = members_.size() > 1;
-  can_relay_.clear();
+  const bool had_peer = members_.v4.size() > 1;
+  can_relay_ = {};
   stopped_.clear();
-  members_.clear();
+  members_ = {};
+  std::map<IpAddress, const Member*> member_at;
   for (const Member& member : *members) {
+    members_.v6.insert_range(ipv6_addresses(member, state_));
     for (const IpAddress& address : tunnel_addresses(member, state_)) {
-      members_.insert(address);
       // A live member has replaced any other at its address.
-      if (member.status == MemberStatus::alive) {
-        can_relay_[address] = has_capability(member, kRelayCapability);
-        stopped_.erase(address);
-      } else if (can_relay_.try_emplace(address, has_capability(member, kRelayCapability)).second) {
-        stopped_.insert(address);
-      }
+      if (member.status == MemberStatus::alive || !member_at.contains(address))
+        member_at[address] = &member;
     }
+  }
+  has_previous_release_ = false;
+  for (const auto& [address, member] : member_at) {
+    members_.v4.insert(address);
+    can_relay_.v4[address] = has_capability(*member, kRelayCapability);
+    can_relay_.v6[address] = has_capability(*member, kIpv6RelayCapability);
+    if (member->status != MemberStatus::alive) stopped_.insert(address);
+    // The kernel of a stopped daemon still relays.
+    if (can_relay_.v4[address] && !has_capability(*member, kCurrentRelayCapability) &&
+        member->status != MemberStatus::host_down)
+      has_previous_release_ = true;
   }
   if (!had_peer) recheck_.firewall = true;  // that check needs the address of a peer
 }
@@ -148,31 +198,46 @@ std::optional<lb::relay::RelaySpec> DirectReturnModule::make_spec() {
   read_members();
   // Other nodes send to the address of the tasks' Mesos agent. An absent agent usually returns.
   const auto known = balancer.table().known_by(Family::v4);
-  if (known && members_.contains(*known)) self_ = known;
+  if (known && members_.v4.contains(*known)) self_ = known;
   if (!self_) self_ = known ? known : config.node.own();
   if (!self_ || !self_->is_v4()) return std::nullopt;
 
-  lb::relay::RelaySpec spec{.self = *self_, .members = members_};
-  for (const Prefix& range : config.lb.outside) {
-    if (range.address.is_v4()) spec.clients.push_back(range);
+  lb::relay::RelaySpec spec{.self = *self_};
+  for (const Prefix& range : config.lb.outside)
+    spec.families[range.address.family()].clients.push_back(range);
+  for (const ContainerNetwork& network : config.networks.all) {
+    spec.families.v4.containers.push_back(network.subnet);
+    if (network.subnet6) spec.families.v6.containers.push_back(*network.subnet6);
   }
-  for (const ContainerNetwork& network : config.networks.all)
-    spec.containers.push_back(network.subnet);
-  spec.plan = planner_.plan(balancer.table(), balancer.applied(),
-                            {*self_, obstacle_.cause.empty(), can_relay_, stopped_}, Clock::now());
-  spec.senders = planner_.senders();
+  for (const Family family : lb::relay::kBothFamilies) {
+    const bool is_v4 = family == Family::v4;
+    const lb::RelayNodes nodes{
+        .self = *self_,
+        .can_self_relay = obstacle_.cause.empty() && (is_v4 || obstacle_.ipv6_cause.empty()),
+        .members = can_relay_[family],
+        .stopped = stopped_,
+        .is_family_enabled = is_v4 || has_ipv6_clients(),
+        .has_previous_release = has_previous_release_};
+    spec.families[family].members = members_[family];
+    spec.families[family].plan =
+        planners_[family].plan(balancer.table(), balancer.applied(), nodes, Clock::now());
+  }
+  spec.senders = planners_.v4.senders();
   return spec;
 }
 
 void DirectReturnModule::set_obstacle(lb::relay::Obstacle obstacle) {
-  gossip_.set_can_relay(obstacle.cause.empty());
+  const bool relays_ipv6 = has_ipv6_clients() && obstacle.ipv6_cause.empty();
+  gossip_.set_relay_capability(!obstacle.cause.empty() ? std::string_view{}
+                               : relays_ipv6           ? kIpv6RelayCapability
+                                                       : kCurrentRelayCapability);
   if (obstacle == obstacle_) return;
   obstacle_ = std::move(obstacle);
   is_due_ = true;  // the modes depend on it
-  if (obstacle_.cause.empty()) {
+  if (const std::string cause = describe(obstacle_); cause.empty()) {
     spdlog::info("lb: this node can relay for direct return again");
   } else {
-    spdlog::warn("lb: this node cannot relay for direct return: {}", obstacle_.cause);
+    spdlog::warn("lb: this node cannot relay for direct return: {}", cause);
   }
 }
 
@@ -185,7 +250,8 @@ asio::awaitable<void> DirectReturnModule::reconcile() {
     set_obstacle({"it has no IPv4 address; set node.address"});
     co_return;
   }
-  auto modes = planner_.modes();
+  auto modes = planners_.v4.modes();
+  modes.insert_range(planners_.v6.modes());
   const lb::relay::Recheck recheck = std::exchange(recheck_, {});
   if (spec != applied_ || recheck.host || recheck.tables || recheck.firewall ||
       Clock::now() >= due_at_) {
@@ -227,7 +293,7 @@ asio::awaitable<void> DirectReturnModule::watch_tables(nft::TableWatch watch) {
     if (!changes.foreign && !changes.lost) continue;
     // Even a node that does not relay may have the device, which accepts anything without a table.
     const bool is_relaying = applied_ && obstacle().empty();
-    (void)lb::relay::hold_packets_if_flushed(is_relaying ? applied_->plan : lb::ReturnPlan{});
+    (void)lb::relay::hold_packets_if_flushed(is_relaying ? &*applied_ : nullptr);
     recheck_.tables = true;
     wake();
   }
@@ -242,20 +308,13 @@ std::string DirectReturnModule::obstacle() const {
 }
 
 void DirectReturnModule::check_health(HealthReport& report) {
-  check_direct_return(obstacle_.cause, report);
+  check_direct_return(describe(obstacle_), report);
   if (thread_ && !applied_ && obstacle_.cause.empty())
     report.pending.emplace_back("the rules of direct return are not installed yet");
 }
 
 std::vector<IpAddress> tunnel_addresses(const Member& member, const ClusterState& state) {
-  // Mesos and gossip may use different networks.
-  const auto& agents = state.view().agents();
-  const auto agent = agents.find(AgentId{std::string{member.tag(kAgentKey).value_or("")}});
-  std::set<IpAddress> addresses;
-  if (agent != agents.end()) {
-    addresses.insert(agent->second->addresses.begin(), agent->second->addresses.end());
-  }
-  for (const Endpoint& endpoint : member.endpoints) addresses.insert(endpoint.address);
+  std::set<IpAddress> addresses = mesos_and_gossip_addresses(member, state);
   std::erase_if(addresses, [](const IpAddress& address) { return !address.is_v4(); });
   return {addresses.begin(), addresses.end()};
 }

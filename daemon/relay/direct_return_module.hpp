@@ -44,6 +44,8 @@ class DirectReturnModule final : public Module {
 
  private:
   bool may_program() const;
+  void adopt(const lb::relay::Relay::Inherited& inherited);
+  bool has_ipv6_clients() const;
   void read_members();
   /// Returns nothing if this node has no IPv4 address.
   std::optional<lb::relay::RelaySpec> make_spec();
@@ -57,16 +59,17 @@ class DirectReturnModule final : public Module {
   const ClusterState& state_;
   GossipModule& gossip_;
   LbModule& lb_;
-  lb::ReturnPlanner planner_;
+  lb::relay::ByFamily<lb::ReturnPlanner> planners_;
   std::optional<lb::relay::Relay> relay_;  // after start(), only `thread_` uses it
   std::optional<NamedPool> thread_;
   asio::steady_timer pause_{runtime_.context};
 
   std::optional<IpAddress> self_;
-  std::shared_ptr<const void> member_list_;  // the source of the next three
-  std::map<IpAddress, bool> can_relay_;
+  std::shared_ptr<const void> member_list_;  // the source of the next four
+  lb::relay::ByFamily<std::map<IpAddress, bool>> can_relay_;
   std::set<IpAddress> stopped_;
-  std::set<IpAddress> members_;
+  lb::relay::ByFamily<std::set<IpAddress>> members_;
+  bool has_previous_release_ = false;
 
   std::optional<lb::relay::RelaySpec> applied_;  // the input of the last run
   lb::relay::Recheck recheck_;

@@ -52,6 +52,7 @@ std::vector<BucketRoute> route_buckets(std::span<const RankedNode> nodes, const 
     }
     if (first && first->address != self) routes[bucket].first = first->address;
     if (following) routes[bucket].following = following->address;
+    routes[bucket].is_following_down = following && following->tier == NodeTier::host_down;
   }
   return routes;
 }

@@ -43,6 +43,7 @@ struct BucketRoute {
   std::optional<IpAddress> first;
   /// Receives the packets that this node does not keep. Empty if this node is the last.
   std::optional<IpAddress> following;
+  bool is_following_down = false;  // its tier is NodeTier::host_down
   friend bool operator==(const BucketRoute&, const BucketRoute&) = default;
 };
 

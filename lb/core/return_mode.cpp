@@ -24,21 +24,22 @@ std::string explain(const ReturnMode& mode) {
     case MasqueradeReason::task_node_cannot_relay:
       return (mode.node ? "node " + mode.node->to_string() : "a node without an IPv4 address") +
              " runs a task but cannot relay connections; run muster 0.9.0 or later with "
-             "lb.direct_return there, and check its `muster status`";
+             "lb.direct_return and the same lb.outside there, and check its `muster status`";
     case MasqueradeReason::ipv6:
-      return "direct return supports only IPv4";
+      return "IPv6 needs an IPv6 range in lb.outside, and muster 0.10.0 or later on all nodes";
     case MasqueradeReason::static_vip:
       return "the backends of a static VIP are not tasks on nodes";
     case MasqueradeReason::outside_vip_range:
-      return "the address is not in lb.vip_range_v4; use a named VIP";
+      return "the address is not in lb.vip_range_v4 or lb.vip_range_v6; use a named VIP";
     case MasqueradeReason::canary:
-      return "the VIP has a canary or a standby, whose share direct return cannot apply";
+      return "the VIP has a canary, whose share direct return cannot apply, or it has a standby "
+             "while a node runs muster 0.9.0";
     case MasqueradeReason::too_many_addresses:
       return "more than " + std::to_string(kMaxReturnAddresses) +
-             " VIP addresses have the option; remove it from some";
+             " VIP addresses of this family have the option; remove it from some";
     case MasqueradeReason::too_many_nodes:
       return "the tasks of this address run on more than " + std::to_string(kMaxReturnNodes) +
-             " nodes; place them on fewer";
+             " nodes, or on more than 40 while a node runs muster 0.9.0; place them on fewer";
     case MasqueradeReason::pending:
       return "this node is still installing the rules";
   }

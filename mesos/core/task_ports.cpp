@@ -286,7 +286,8 @@ class PortJoiner {
       }
       draft.port.vips.push_back(*vip);
       draft.port.vips.back().policy = how.policy;
-      if (how.canary_percent && how.policy.locality == VipPolicy::Locality::direct_return) {
+      const bool has_share = how.canary_percent && *how.canary_percent > 0;
+      if (has_share && how.policy.locality == VipPolicy::Locality::direct_return) {
         reject_policy_word(kDirectReturnWord, part);
         draft.port.vips.back().policy.locality = VipPolicy::Locality::none;
       }

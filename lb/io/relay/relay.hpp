@@ -1,5 +1,7 @@
 #pragma once
 
+#include <algorithm>
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <set>
@@ -16,13 +18,30 @@
 
 namespace muster::lb::relay {
 
-struct RelaySpec {
-  IpAddress self;                       // the local tunnel endpoint
-  std::vector<Prefix> clients = {};     // the IPv4 ranges of lb.outside
-  std::vector<Prefix> containers = {};  // the IPv4 ranges of the overlay networks
-  std::set<IpAddress> members = {};     // all nodes
-  std::set<IpAddress> senders = {};     // those that may send to the tunnel
+/// The part of a RelaySpec that each address family has.
+struct FamilySpec {
+  std::vector<Prefix> clients = {};     // the ranges of lb.outside
+  std::vector<Prefix> containers = {};  // the ranges of the overlay networks
+  std::set<IpAddress> members = {};     // the addresses of all nodes
   ReturnPlan plan = {};
+  friend bool operator==(const FamilySpec&, const FamilySpec&) = default;
+};
+
+template <class T>
+struct ByFamily {
+  T v4;
+  T v6;
+  auto& operator[](this auto& self, Family family) {
+    return family == Family::v4 ? self.v4 : self.v6;
+  }
+  friend bool operator==(const ByFamily&, const ByFamily&) = default;
+};
+inline constexpr std::array kBothFamilies{Family::v4, Family::v6};
+
+struct RelaySpec {
+  IpAddress self;                    // the local tunnel endpoint
+  std::set<IpAddress> senders = {};  // the nodes that may send to the tunnel
+  ByFamily<FamilySpec> families = {};
   friend bool operator==(const RelaySpec&, const RelaySpec&) = default;
 };
 
@@ -38,6 +57,8 @@ struct Obstacle {
   std::string cause = {};  // empty if there is none
   /// The kernel has the tunnel and the rules, so the node still works as a masquerading entry node.
   bool can_masquerade = false;
+  /// Why the node cannot relay IPv6, although it has IPv6 clients. This does not affect IPv4.
+  std::string ipv6_cause = {};
   friend bool operator==(const Obstacle&, const Obstacle&) = default;
 };
 
@@ -50,9 +71,13 @@ class Relay {
   /// Errors are the kernel's.
   static Result<Relay> open();
 
-  struct Inherited {
+  struct InheritedTable {
     std::set<Vip> services;
     std::set<Vip> direct;
+    std::optional<AddressNodes> occupied;  // nothing if release 0.9.0 wrote the table
+  };
+  struct Inherited {
+    ByFamily<std::optional<InheritedTable>> tables;  // that of IPv4 is always set
     std::set<IpAddress> nodes;
     std::set<IpAddress> senders;
   };
@@ -62,32 +87,39 @@ class Relay {
 
   Obstacle reconcile(const RelaySpec& spec, Recheck recheck, TimePoint now);
   /// Returns when reconcile() has work to do even without a change.
-  TimePoint next_due() const { return tables_.next_due(); }
+  TimePoint next_due() const { return std::min(tables_.v4.next_due(), tables_.v6.next_due()); }
 
   /// Identifies this object's own nftables changes; see netlink::Socket.
-  std::uint32_t table_port() const noexcept { return tables_.port(); }
+  std::vector<std::uint32_t> table_ports() const { return {tables_.v4.port(), tables_.v6.port()}; }
 
  private:
-  Relay(netlink::Socket routes, netlink::Socket tables)
-      : tunnel_{std::move(routes)}, tables_{std::move(tables)} {}
+  Relay(netlink::Socket routes, netlink::Socket ipv4_table, netlink::Socket ipv6_table)
+      : tunnel_{std::move(routes)},
+        tables_{{std::move(ipv4_table), Family::v4}, {std::move(ipv6_table), Family::v6}} {}
+  std::optional<InheritedTable> adopt_table(Family family);
   std::string inspect_host(const RelaySpec& spec);
+  std::string find_ipv6_obstacle(const FamilySpec& spec);
+  ReturnTableReconciler::Wanted wanted_table(const RelaySpec& spec, Family family) const;
   std::string apply(const RelaySpec& spec, Recheck recheck, TimePoint now);
 
   ReturnTunnel tunnel_;
-  ReturnTables tables_;
-  std::optional<RuleSettings> host_;  // only the settings that describe the host
+  ByFamily<ReturnTableReconciler> tables_;
+  std::optional<ByFamily<RuleSettings>> host_;  // only the settings that describe the host
   std::uint32_t mtu_ = 0;
   bool has_client_route_ = true;
-  bool had_services_ = false;                     // at the last check of the firewall
-  std::optional<std::string> firewall_obstacle_;  // nothing until the first check
+  bool has_ipv6_modules_ = false;
+  std::string ipv6_host_obstacle_;
+  std::string ipv6_tunnel_obstacle_;
+  ByFamily<bool> had_services_{};                            // at the last check of the firewall
+  std::optional<ByFamily<std::string>> firewall_obstacles_;  // nothing until the first check
 };
 
 /// If the table is missing, as after a flush, installs one that drops the tunnel's packets, and for
-/// a few seconds the unknown TCP segments to the addresses of `plan`. The load balancer would
+/// a few seconds the unknown TCP segments to the addresses of `spec`. The load balancer would
 /// otherwise send those to a backend, which resets them. Relay::reconcile() replaces the table.
 ///
-/// This is fast enough for the control thread. Errors are the kernel's.
-Result<void> hold_packets_if_flushed(const ReturnPlan& plan);
+/// `spec` may be null. This is fast enough for the control thread. Errors are the kernel's.
+Result<void> hold_packets_if_flushed(const RelaySpec* spec);
 
 /// Removes the device and the tables. Returns a description of each removed object.
 Result<std::vector<std::string>> remove_from_kernel();

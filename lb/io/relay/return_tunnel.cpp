@@ -47,6 +47,14 @@ Result<void> change_own_address(netlink::Socket& socket, std::uint32_t index, st
 
 }  // namespace
 
+/// A link-local next hop would need the device's name in the rules.
+IpAddress hop_in_family(const IpAddress& hop, Family family) {
+  if (family == Family::v4) return hop;
+  IpAddress::V6 bytes{0xFD, 0x6D, 0x75, 0x73, 0x74, 0x65};
+  std::ranges::copy(hop.octets().last(2), bytes.end() - 2);
+  return IpAddress{bytes};
+}
+
 std::optional<std::set<IpAddress>> ReturnTunnel::adopt() {
   const auto link = rtnl::find_link(socket_, kReturnDevice);
   if (!link || !*link) return std::nullopt;
@@ -103,6 +111,27 @@ Result<void> ReturnTunnel::configure_ipv4(std::uint32_t index) {
   return is_routed() ? Result<void>{} : netlink::errno_code(ENETUNREACH);
 }
 
+Result<void> ReturnTunnel::configure_ipv6(bool is_wanted) {
+  constexpr std::uint8_t kPrefixLength = 112;
+  has_ipv6_ = false;
+  if (!is_wanted) return {};
+  const auto is_routed = [this] {
+    const auto route =
+        rtnl::route_to(socket_, hop_in_family(hop_address(kFirstNodeHop), Family::v6));
+    return route && route->link == index_;
+  };
+  if (!is_routed()) {
+    const Prefix hops{hop_in_family(IpAddress{IpAddress::V4{}}, Family::v6), kPrefixLength};
+    netlink::Writer out;
+    rtnl::write_route(out, socket_, RTM_NEWROUTE, NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE,
+                      {.destination = hops, .link = index_});
+    if (const auto done = socket_.transact(out.bytes()); !done) return done;
+    if (!is_routed()) return netlink::errno_code(ENETUNREACH);
+  }
+  has_ipv6_ = true;
+  return {};
+}
+
 Result<void> ReturnTunnel::verify(const IpAddress& self, std::uint32_t mtu) {
   index_ = 0;
   // The device has the uplink's MTU, so a large datagram is fragmented instead of dropped.
@@ -125,6 +154,8 @@ vxlan::NextHops ReturnTunnel::wanted_entries() const {
   vxlan::NextHops wanted;
   for (const auto& [node, hop] : next_hops_) {
     wanted.neighbors.push_back({hop, vxlan::tunnel_mac(node)});
+    if (has_ipv6_)
+      wanted.neighbors.push_back({hop_in_family(hop, Family::v6), vxlan::tunnel_mac(node)});
     wanted.fdb_entries.push_back({vxlan::tunnel_mac(node), node});
   }
   std::ranges::sort(wanted.neighbors);

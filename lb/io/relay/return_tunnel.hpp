@@ -16,8 +16,11 @@ namespace muster::lb::relay {
 /// The address on the tunnel device that leads to each other node.
 using NextHopMap = std::map<IpAddress, IpAddress>;
 
+/// Returns the next hop of `family` that leads to the same node as `hop`, which is IPv4.
+IpAddress hop_in_family(const IpAddress& hop, Family family);
+
 /// Maintains the VXLAN device of direct return. Each other node has a next hop in
-/// 169.254.112.0/20, which has a meaning only on this node.
+/// 169.254.112.0/20, and one in fd6d:7573:7465::/112. Both have a meaning only on this node.
 ///
 /// Not thread-safe. Errors are the kernel's.
 class ReturnTunnel {
@@ -33,6 +36,9 @@ class ReturnTunnel {
   /// Creates or repairs the device, and reads its entries.
   Result<void> verify(const IpAddress& self, std::uint32_t mtu);
   bool is_verified() const noexcept { return index_ != 0; }
+  /// Adds the route to the IPv6 next hops, or with `is_wanted` false stops using them. Needs a
+  /// successful verify().
+  Result<void> configure_ipv6(bool is_wanted);
   /// These two apply the last assign(), and need a successful verify().
   Result<void> add_next_hops();
   Result<void> remove_stale_next_hops();
@@ -46,6 +52,7 @@ class ReturnTunnel {
 
   netlink::Socket socket_;
   std::uint32_t index_ = 0;  // 0 while the kernel's state is unknown
+  bool has_ipv6_ = false;
   NextHopMap next_hops_;
   vxlan::NextHops applied_;
 };

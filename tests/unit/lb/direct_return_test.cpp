@@ -127,11 +127,11 @@ TEST_CASE("node ranking: none of 50 tasks on 20 nodes gets 1.5 times the mean") 
   CHECK(highest <= 1.5);
 }
 
-/// Node 1 plans. Nodes 1 to 99 can relay until a test says otherwise.
+/// Node 1 plans. Nodes 1 to 199 can relay until a test says otherwise.
 struct Planning {
   Planning() {
     (void)table.set_node({nodes.self});
-    for (std::uint64_t number = 2; number < 100; ++number)
+    for (std::uint64_t number = 2; number < 200; ++number)
       nodes.members[node_address(number)] = true;
   }
 
@@ -139,8 +139,9 @@ struct Planning {
                       std::string_view address = "11.0.0.1", bool has_option = true) {
     VipLabel label = literal(address, 80);
     if (has_option) label.policy.locality = VipPolicy::Locality::direct_return;
+    const IpAddress host = address.contains(':') ? ip("fd00::1") : node_address(node);
     Task made = task("web." + std::to_string(number), {label},
-                     {to_string(Endpoint{node_address(node), port(30'000 + number)})});
+                     {to_string(Endpoint{host, port(30'000 + number)})});
     made.agent_addresses = {node_address(node)};
     return made;
   }
@@ -194,38 +195,91 @@ TEST_CASE_FIXTURE(Planning, "direct return: nodes are ranked by their serving ta
   CHECK(ranking() == std::vector<RankedNode>{{node_address(1), 0}, {node_address(2), 2}});
 }
 
-TEST_CASE_FIXTURE(Planning, "direct return: the entry node refuses if no task is usable") {
+TEST_CASE_FIXTURE(Planning, "direct return: a VIP is relayed before its first task is usable") {
   Task unhealthy = task_on(2, 1);
   unhealthy.health = Health::unhealthy;
   const ReturnPlan result = apply(added(unhealthy));
-  CHECK(result.direct.empty());
-  CHECK(result.services == std::set{vip});
+  CHECK(result.direct == std::set{vip});
+  CHECK(result.served.empty());
 }
 
 TEST_CASE_FIXTURE(Planning, "direct return: the mode is pending until the kernel relays") {
   const auto reported = [this] {
     return current_return_mode(planned_status(table, vip), planner.modes()).reason;
   };
-  const Task healthy = task_on(2, 1);
-  Task unhealthy = healthy;
-  unhealthy.health = Health::unhealthy;
   ClusterDelta delta;
-
-  SUBCASE("a new VIP") {
-    delta.tasks = {added(healthy)};
-  }
-  SUBCASE("the first usable task") {
-    apply(added(unhealthy));
-    CHECK_FALSE(reported());
-    delta.tasks = {changed(unhealthy, healthy)};
-  }
+  delta.tasks = {added(task_on(2, 1))};
   (void)table.apply(delta);
   CHECK(reported() == MasqueradeReason::pending);
-  CHECK(plan().direct.empty());  // the kernel has no slots yet
-  CHECK(reported() == MasqueradeReason::pending);
-
-  CHECK(apply(added(task_on(2, 2))).direct == std::set{vip});
+  CHECK(plan().direct == std::set{vip});
   CHECK_FALSE(reported());
+}
+
+TEST_CASE_FIXTURE(Planning,
+                  "direct return: the option implies locality only while it is in effect") {
+  apply(added(task_on(1, 1)));
+  apply(added(task_on(2, 2)));
+  CHECK(table.active_backends(vip).size() == 1);
+  CHECK(table.set_masqueraded({vip}) == std::vector{vip});
+  CHECK(table.active_backends(vip).size() == 2);
+  CHECK(table.set_masqueraded({vip}).empty());
+  CHECK(table.set_masqueraded({}) == std::vector{vip});
+  CHECK(table.active_backends(vip).size() == 1);
+  table.disable_direct_return();
+  CHECK(table.active_backends(vip).size() == 2);
+}
+
+TEST_CASE_FIXTURE(Planning, "direct return: a standby has no weight, unless a node runs 0.9.0") {
+  apply(added(task_on(2, 1)));
+  apply(added(as_canary(task_on(2, 2, "11.0.0.1", false), 0)));
+  CHECK(apply(added(as_canary(task_on(3, 3, "11.0.0.1", false), 0))).direct == std::set{vip});
+  CHECK(ranking() == std::vector<RankedNode>{{node_address(2), 1}, {node_address(3), 0}});
+  nodes.has_previous_release = true;
+  CHECK(ranking() == std::vector<RankedNode>{{node_address(2), 2}, {node_address(3), 1}});
+  CHECK(reason() == MasqueradeReason::canary);
+}
+
+TEST_CASE_FIXTURE(Planning, "direct return: a vacated node stays ranked while its daemon runs") {
+  const std::vector<RankedNode> with_vacated{{node_address(2), 0}, {node_address(3), 1}};
+  SUBCASE("its task ends") {
+    apply(added(task_on(2, 1)));
+    apply(removed(task_on(2, 1)));
+  }
+  SUBCASE("it was ranked before a restart") {
+    planner.adopt({vip}, {node_address(2)}, now);
+    planner.adopt_occupied({{vip.endpoint.address, node_address(2)}}, now);
+  }
+  apply(added(task_on(3, 2)));
+  CHECK(ranking() == with_vacated);
+  nodes.stopped = {node_address(2)};
+  CHECK(ranking() == std::vector<RankedNode>{{node_address(3), 1}});
+  CHECK(plan().occupied.contains({vip.endpoint.address, node_address(2)}));
+  CHECK_FALSE(reason());
+  nodes.stopped.clear();
+  now += kVacatedNodeTime - Duration{1};
+  CHECK(ranking() == with_vacated);
+  now += Duration{1};
+  CHECK(ranking() == std::vector<RankedNode>{{node_address(3), 1}});
+}
+
+TEST_CASE_FIXTURE(Planning, "direct return: a deleted VIP keeps its most recently vacated nodes") {
+  for (std::uint64_t node = 2; node < 50; ++node) {
+    now += Duration{1};
+    apply(added(task_on(node, node)));
+    CHECK(apply(removed(task_on(node, node))).direct.empty());
+  }
+  REQUIRE(ranking().size() == kMaxVacatedNodes);
+  CHECK(ranking().front().address == node_address(50 - kMaxVacatedNodes));
+  now += kVacatedNodeTime;
+  CHECK(plan() == ReturnPlan{});
+}
+
+TEST_CASE_FIXTURE(Planning, "direct return: each planner has the VIPs of one address family") {
+  apply(added(task_on(2, 1)));
+  CHECK(apply(added(task_on(3, 2, "fd01:c::1"))).direct == std::set{vip});
+  planner = ReturnPlanner{*Prefix::parse("fd01:c::/64")};
+  CHECK(plan().direct == std::set{tcp("[fd01:c::1]:80")});
+  CHECK(plan().rankings.at(ip("fd01:c::1")) == std::vector<RankedNode>{{node_address(3), 1}});
 }
 
 TEST_CASE_FIXTURE(Planning, "direct return: a node that cannot relay causes masquerading") {
@@ -320,14 +374,23 @@ TEST_CASE_FIXTURE(Planning, "direct return: relaying outlasts the option until i
   CHECK(result.services == std::set{vip});
   CHECK(result.direct.empty());
   CHECK(planner.modes().empty());
-  CHECK(apply(removed(first)) == ReturnPlan{});
+  CHECK(apply(removed(first)).services == std::set{vip});
+  now += kVacatedNodeTime;
+  CHECK(plan() == ReturnPlan{});
 }
 
 TEST_CASE_FIXTURE(Planning, "direct return: unsupported VIPs have a reason") {
   Task declared = task_on(2, 1);
   MasqueradeReason expected{};
   SUBCASE("IPv6") {
+    planner = ReturnPlanner{*Prefix::parse("fd01:c::/64")};
     declared = task_on(2, 1, "fd01:c::1");
+    SUBCASE("without IPv6 clients") {
+      nodes.is_family_enabled = false;
+    }
+    SUBCASE("beside the previous release") {
+      nodes.has_previous_release = true;
+    }
     expected = MasqueradeReason::ipv6;
   }
   SUBCASE("an address outside the range") {
@@ -351,6 +414,10 @@ TEST_CASE_FIXTURE(Planning, "direct return: unsupported VIPs have a reason") {
 TEST_CASE_FIXTURE(Planning, "direct return: the limit of nodes") {
   for (std::uint64_t node = 1; node <= kMaxReturnNodes; ++node) apply(added(task_on(node, node)));
   CHECK_FALSE(reason());
+  CHECK(ranking().size() == 128);
+  nodes.has_previous_release = true;
+  CHECK(plan().direct.empty());
+  nodes.has_previous_release = false;
   CHECK(apply(added(task_on(kMaxReturnNodes + 1, 0))).direct.empty());
   CHECK(reason() == MasqueradeReason::too_many_nodes);
 }

@@ -43,6 +43,9 @@ TEST_CASE("a canary with the option direct_return is reported, and keeps its sha
   CHECK(canary_of({{"VIP_0", "/web:80"},
                    {"VIP_0_POLICY", "direct_return"},
                    {"VIP_0_CANARY_PERCENT", "10"}}) == "10 vip_policy");
+  CHECK(canary_of({{"VIP_0", "/web:80"},
+                   {"VIP_0_POLICY", "direct_return"},
+                   {"VIP_0_CANARY_PERCENT", "0"}}) == "0");
 }
 
 TEST_CASE("a misspelled canary key is reported, and makes the task a standby") {
