@@ -28,6 +28,10 @@ CLIENTS = "192.0.2.0/24"
 MASQUERADING = f'vip_range_v4 = "{VIP_RANGE}"\noutside = ["{CLIENTS}"]\n'  # keys of [lb]
 DIRECT_RETURN = MASQUERADING + "direct_return = true\n"
 OVERLAY_CONFIG = network_config(PRIVATE_RANGE)
+# These need Site.add_ipv6(). A Mesos agent has one address, so only overlay containers are IPv6 backends.
+CLIENT6, CLIENTS6, VIP_RANGE6 = "2001:db8::2", "2001:db8::/64", "fd01:c::/64"
+DUAL_STACK_DIRECT_RETURN = DIRECT_RETURN.replace(f'"{CLIENTS}"', f'"{CLIENTS}", "{CLIENTS6}"')
+DUAL_STACK_OVERLAY_CONFIG = OVERLAY_CONFIG + 'subnet6 = "fd01:b::/64"\n'
 FLOATING_VIP_GATEWAY, FLOATING_INGRESS = "10.71.0.100", "10.71.0.101"  # as in examples/keepalived
 CONTAINER_PORT, FIRST_HOST_PORT = 8080, 31000
 
@@ -41,6 +45,7 @@ class Site(Overlay):
     def __init__(self, nodes: int, lb: str = MASQUERADING, config: str = "", muster: object = MUSTER) -> None:
         super().__init__(nodes, f'[mesos]\nmasters = ["http://{MASTER}:5050"]\n{config}', start=False)
         self.lb, self.muster = lb, muster
+        self._has_ipv6 = False
         self._host_ports = itertools.count(FIRST_HOST_PORT)
         self._announcers: dict[Node, tuple[subprocess.Popen[Any], contextlib.ExitStack]] = {}
 
@@ -76,6 +81,17 @@ class Site(Overlay):
             self.router.sysctl("net.ipv4.fib_multipath_hash_policy", 3)
         except OSError:  # before Linux 5.14
             self.router.sysctl("net.ipv4.fib_multipath_hash_policy", 1)
+
+    def add_ipv6(self) -> None:
+        """Gives node N the address fd71::N, and connects it with CLIENT6. Call it before start()."""
+        self._has_ipv6 = True
+        for host in (self.router, self.distant_router, *self.nodes):
+            host.sysctl("net.ipv6.conf.all.forwarding", 1)
+        self.router.ip("address add fd71::fe/64 dev br0 nodad", "address add 2001:db8:1::1/64 dev wan nodad", "route add ::/0 via 2001:db8:1::2")
+        self.distant_router.ip("address add 2001:db8:1::2/64 dev wan nodad", "address add 2001:db8::1/64 dev lan nodad", "route add ::/0 via 2001:db8:1::1")
+        self.client.ip(f"address add {CLIENT6}/64 dev eth0 nodad", "route add ::/0 via 2001:db8::1")
+        for node in self.nodes:
+            node.ip(f"address add fd71::{node.number}/64 dev eth0 nodad", "route add ::/0 via fd71::fe")
 
     # Daemons
 
@@ -136,17 +152,19 @@ class Site(Overlay):
         else:
             container = self.add_container(node, PRIVATE_PREFIX)
             self.servers.serve(container, CONTAINER_PORT, task_id)
-            self._report(task_document(task_id, node.number, [container.address], {}, **fields), CONTAINER_PORT, policy)
+            self._report(task_document(task_id, node.number, [one for one in (container.address, container.address6) if one], {}, **fields), CONTAINER_PORT, policy)
         return task_id
 
-    def report_host_task(self, node: Node, app: str, port: int, policy: str = "", **fields: Any) -> None:
+    def report_host_task(self, node: Node, app: str, port: int, policy: str = "", canary_percent: int | None = None, **fields: Any) -> None:
         """Reports a task on the host's network, without starting a server."""
         task = task_document(f"{app}.{port}", node.number, [node.address], {}, **fields)
         del task["container"], task["statuses"][0]["container_status"]["network_infos"][0]["name"]
-        self._report(task, port, policy)
+        self._report(task, port, policy, canary_percent)
 
-    def _report(self, task: Json, port: int, policy: str) -> None:
+    def _report(self, task: Json, port: int, policy: str, canary_percent: int | None = None) -> None:
         port_labels = {"VIP_0": f"/{task['name']}:80"} | ({"VIP_0_POLICY": policy} if policy else {})
+        if canary_percent is not None:
+            port_labels["VIP_0_CANARY_PERCENT"] = str(canary_percent)
         ports = [{"number": port, "name": "http", "protocol": "tcp", "labels": {"labels": labels(port_labels)}}]
         self.master.start_task(task | {"discovery": {"visibility": "FRAMEWORK", "name": task["name"], "ports": {"ports": ports}}})
 
@@ -170,9 +188,9 @@ class Site(Overlay):
         node.run(self.muster, "drain" if is_drained else "undrain", task_id, "--socket", node.directory / "control", check=True)
 
     @staticmethod
-    def vip(node: Node, app: str) -> Json:
-        """Returns a node's view of an app's IPv4 VIP, or {}."""
-        return next((one for one in node.get("/v1/vips") if one["vip"].startswith(f"{app}.") and "[" not in one["address"]), {})
+    def vip(node: Node, app: str, is_ipv6: bool = False) -> Json:
+        """Returns a node's view of an app's VIP, or {}."""
+        return next((one for one in node.get("/v1/vips") if one["vip"].startswith(f"{app}.") and ("[" in one["address"]) == is_ipv6), {})
 
     def wait_for_backends(self, app: str, count: int) -> str:
         """Waits until every running daemon has this number of usable backends. Returns the VIP's address."""
@@ -206,11 +224,12 @@ class Site(Overlay):
     @contextlib.contextmanager
     def distant_mtu(self, mtu: int) -> Iterator[None]:
         """Lowers the MTU of the distant router's route. The client's interface keeps 1,500 bytes, and so its MSS is too large."""
-        self.distant_router.ip(f"route add {CLIENT} dev lan mtu lock {mtu}")
+        clients = [CLIENT, CLIENT6] if self._has_ipv6 else [CLIENT]
+        self.distant_router.ip(*(f"route add {client} dev lan mtu lock {mtu}" for client in clients))
         try:
             yield
         finally:
-            self.distant_router.ip(f"route del {CLIENT}")
+            self.distant_router.ip(*(f"route del {client}" for client in clients))
             for node in self.nodes:
                 node.ip("route flush cache")
 
@@ -219,6 +238,8 @@ class Site(Overlay):
     def route_through(self, *nodes: Node) -> None:
         """Sets a static route."""
         self.router.ip(f"route replace {VIP_RANGE} " + " ".join(f"nexthop via {node.address}" for node in nodes))
+        if self._has_ipv6:
+            self.router.ip(f"route replace {VIP_RANGE6} " + " ".join(f"nexthop via fd71::{node.number}" for node in nodes))
 
     def router_bird(self, hold_seconds: int = 30) -> contextlib.AbstractContextManager[object]:
         """Runs the manual's BIRD router. Shorter timers speed up the detection of a dead node, and its return."""

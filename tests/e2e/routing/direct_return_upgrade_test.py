@@ -2,6 +2,7 @@
 
 from testkit import require_programs
 from testkit.outside import DIRECT_RETURN, Site
+from testkit.relay import App, new_sources
 from testkit.routing import CLIENT
 from testkit.skips import require_release
 
@@ -29,4 +30,33 @@ def test_upgrade_and_rollback_break_no_connection():
             site.wait_until_healthy()
             restart_all(site, clients, released)
             assert clients.sources() == {CLIENT}
+            assert clients.stop_connecting() == []
+
+
+def test_upgrade_breaks_no_connection_although_the_releases_rank_differently():
+    """Only the new release ranks a node after its last task, and ignores the tasks of a standby."""
+    released = require_release() / "muster"
+    with Site(4, DIRECT_RETURN) as site:
+        site.start(released)
+        site.route_through(*site.nodes[:2])
+        app = App(site)
+        app.launch(3, 4)
+        app.wait_for_kernels()
+        with site.traffic(app.address) as clients:
+            app.launch(3, 3, 3, policy="", canary_percent=0)
+            app.wait_for_mode("canary")
+            for node in (site.nodes[number - 1] for number in (1, 3, 2, 4)):
+                assert app.mode(site.nodes[0]) == "canary"
+                site.restart(node)
+                app.launch(2, policy="", canary_percent=0)
+                app.end(app.tasks[-1])
+                app.settle()
+                clients.wait_for_new_connections()
+                assert clients.broken() == []
+            app.wait_for_mode("direct")
+            app.settle()
+            app.wait_for_kernels(app.tasks[:2])
+            assert new_sources(site.client, app.address) == {CLIENT}
+            assert clients.broken() == []
+            restart_all(site, clients, released)
             assert clients.stop_connecting() == []

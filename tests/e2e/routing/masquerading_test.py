@@ -9,32 +9,16 @@ import pytest
 
 from testkit import require_programs, wait_until
 from testkit.drivers import DRIVER, daemon_program
-from testkit.outside import OVERLAY_CONFIG, Site, filter_rules
+from testkit.outside import OVERLAY_CONFIG, VIP_RANGE6, Site, filter_rules
 from testkit.outside_traffic import Clients
 from testkit.routing import CLIENT, PRIVATE_PREFIX, VIP_RANGE
 from testkit.skips import require_ipv6
 
-VIP_RANGE6 = "fd01:c::/64"
 LB = f'vip_range_v4 = "{VIP_RANGE}"\nvip_range_v6 = "{VIP_RANGE6}"\noutside = ["0.0.0.0/0", "::/0"]\n'
 IPV6_VIP = '[[vip]]\nname = "six:80"\nbackends = ["[fd71::3]:8001", "[fd71::3]:8002"]\n'
 MID_STREAM_MARK = "0x6d750000"
 
 require_programs("conntrack")
-
-
-def add_ipv6(site):
-    for host in (site.router, site.distant_router, *site.nodes):
-        host.sysctl("net.ipv6.conf.all.forwarding", 1)
-    site.router.ip("address add fd71::fe/64 dev br0 nodad", "address add 2001:db8:1::1/64 dev wan nodad", "route add ::/0 via 2001:db8:1::2")
-    site.distant_router.ip("address add 2001:db8:1::2/64 dev wan nodad", "address add 2001:db8::1/64 dev lan nodad", "route add ::/0 via 2001:db8:1::1")
-    site.client.ip("address add 2001:db8::2/64 dev eth0 nodad", "route add ::/0 via 2001:db8::1")
-    for node in site.nodes:
-        node.ip(f"address add fd71::{node.number}/64 dev eth0 nodad", "route add ::/0 via fd71::fe")
-
-
-def route_through(site, node):
-    site.route_through(node)
-    site.router.ip(f"route replace {VIP_RANGE6} via fd71::{node.number}")
 
 
 @pytest.fixture(scope="module")
@@ -43,7 +27,7 @@ def site():
     with Site(3, LB, OVERLAY_CONFIG + IPV6_VIP) as site, contextlib.ExitStack() as stack:
         _, two, three = site.nodes
         stack.enter_context(pytest.MonkeyPatch.context()).delenv("MUSTER_LB_DRIVER", raising=False)  # it would override every node's file
-        add_ipv6(site)
+        site.add_ipv6()
         site.program, site.driver_keys = stack.enter_context(daemon_program(site.directory))
         stack.callback(two.stop)
         site.configure(two, f'{LB}driver = "{DRIVER}"\n{site.driver_keys}')
@@ -74,12 +58,12 @@ def marked_connections(node, source):
 @pytest.mark.parametrize("app", ["web", "six"])
 def test_moved_connection_is_reset_at_its_first_segment(site, app):
     """After the hold time of a dead node, retransmissions are many seconds apart. The router emulates that by passing only one."""
-    route_through(site, site.nodes[0])
+    site.route_through(site.nodes[0])
     with Clients(site.client, site.vips[app]) as clients:
         clients.open(senders=40, receivers=0)
         with filter_rules(site.router, "forward", 'iifname "wan" tcp sport @seen drop\niifname "wan" add @seen { tcp sport }',
                           "set seen { type inet_service; flags dynamic; }"):
-            route_through(site, site.nodes[1])
+            site.route_through(site.nodes[1])
             site.router.sh("nft flush set inet test seen")
             assert [error for _, error in clients.broken(timeout=20)] == ["reset"] * 40
 
@@ -87,10 +71,10 @@ def test_moved_connection_is_reset_at_its_first_segment(site, app):
 def test_moved_connections_eject_no_backend(site):
     two = site.nodes[1]
     for _ in range(3):
-        route_through(site, site.nodes[0])
+        site.route_through(site.nodes[0])
         with Clients(site.client, site.vips["web"]) as clients:
             clients.open(senders=100, receivers=0)
-            route_through(site, two)
+            site.route_through(two)
             assert len(clients.broken()) == 100
             clients.start_connecting()
             clients.wait_for_new_connections()
@@ -100,7 +84,7 @@ def test_moved_connections_eject_no_backend(site):
 
 
 def test_refused_syn_fails_over_within_one_connect(site):
-    route_through(site, site.nodes[0 if DRIVER == "ipvs" else 1])  # ipvs passes refusals on
+    site.route_through(site.nodes[0 if DRIVER == "ipvs" else 1])  # ipvs passes refusals on
     refusal = f"tcp dport {site.refusing_port} tcp flags == syn limit rate 1/day burst 5 packets counter reject with tcp reset"
     with filter_rules(site.nodes[2], "input", refusal), Clients(site.client, site.vips["refusing"]) as clients:
         clients.open(senders=40, receivers=0)
@@ -110,7 +94,7 @@ def test_refused_syn_fails_over_within_one_connect(site):
 
 def test_open_connections_survive_a_restart_and_a_change_of_driver(site):
     two = site.nodes[1]
-    route_through(site, two)
+    site.route_through(two)
     with Clients(site.client, site.vips["web"]) as clients:
         for driver in ("nft", DRIVER):
             clients.open(senders=16, receivers=4)
@@ -123,7 +107,7 @@ def test_open_connections_survive_a_restart_and_a_change_of_driver(site):
 def test_connection_to_a_local_task_survives_a_conntrack_flush(site):
     """Such a connection is not masqueraded, so the task still recognizes it. It must be idle: a flush breaks it if the task sends first."""
     two = site.nodes[1]
-    route_through(site, two)
+    site.route_through(two)
     with Clients(site.client, site.vips["local"]) as clients:
         clients.open(senders=0, receivers=0, idle=16)
         two.sh("conntrack -F")

@@ -1,27 +1,22 @@
 """The guarantees of direct return, with static routes. Nodes 1 and 2 are entry nodes, and nodes 2 to 4 run tasks."""
 
-import concurrent.futures
 import contextlib
-import itertools
-import json
-import re
+import signal
 import socket
-import struct
 import subprocess
+import time
 
 import pytest
 
 from testkit import require_programs, wait_until
-from testkit.mesos import labels
 from testkit.outside import CLIENTS, DIRECT_RETURN, MASQUERADING, OVERLAY_CONFIG, Site, filter_rules
 from testkit.outside_traffic import Clients
-from testkit.packets import udp_packet, vxlan_payload
-from testkit.policy import ALLOWED, REFUSED, Task, connect_tcp, policy_labels, task_document
+from testkit.packets import udp_packet
+from testkit.policy import ALLOWED, REFUSED, Task, connect_tcp, policy_labels
+from testkit.relay import DEVICE, PORT, App, new_sources, send_to_tunnel, sent_packets
 from testkit.routing import CLIENT, ROUTER
 
-DEVICE, PORT, VNI = "vip-muster", 61423, 2
 LEASE = "169.254.111.4"
-NUMBERS = itertools.count()
 
 require_programs("conntrack")
 
@@ -35,86 +30,11 @@ def site():
         yield site
 
 
-class App:
-    """Tasks with the option, which end with the test."""
-
-    def __init__(self, site):
-        self.site, self.name, self.tasks, self.hosts = site, f"app{next(NUMBERS)}", [], {}
-
-    def launch(self, *numbers, policy="direct_return", network="host"):
-        for node in (self.site.nodes[number - 1] for number in numbers):
-            self.tasks.append(self.site.launch(node, self.name, policy, network))
-            self.hosts[self.tasks[-1]] = node
-        return self.settle()
-
-    def discovery(self, port, protocol="tcp"):
-        declared = {"number": port, "name": "service", "protocol": protocol,
-                    "labels": {"labels": labels({"VIP_0": f"/{self.name}:80", "VIP_0_POLICY": "direct_return"})}}
-        return {"discovery": {"visibility": "FRAMEWORK", "ports": {"ports": [declared]}}}
-
-    def report(self, number, port, protocol="udp"):
-        """Reports a task on the host network. Nothing listens on its port, unless the test does."""
-        node, task_id = self.site.nodes[number - 1], f"{self.name}.{port}"
-        task = task_document(task_id, number, [node.address], {})
-        del task["container"]
-        self.site.master.start_task(task | self.discovery(port, protocol))
-        self.tasks.append(task_id)
-        self.hosts[task_id] = node
-        return self.settle()
-
-    def end(self, task):
-        self.site.master.end_task(task)
-        self.tasks.remove(task)
-
-    def settle(self):
-        """Waits until all running daemons have all tasks. Returns the VIP's address."""
-        def common_address():
-            vips = [self.site.vip(node, self.name) for node in self.site.nodes if node.process]
-            is_known = all(vip and len(vip["backend"]) == len(self.tasks) and not any(one["pending"] for one in vip["backend"]) for vip in vips)
-            return vips[0]["address"].partition(":")[0] if is_known else ""
-
-        self.address = wait_until(common_address, "all nodes have the tasks")
-        return self.address
-
-    def mode(self, node):
-        found = self.site.vip(node, self.name).get("direct_return", {})
-        return found.get("reason", found.get("mode"))
-
-    def wait_for_mode(self, mode, nodes=()):
-        for node in nodes or self.site.nodes:
-            wait_until(lambda: self.mode(node) == mode, f"node {node.number} has the mode {mode}", detail=lambda: self.site.vip(node, self.name))  # noqa: B023
-
-    def wait_for_kernels(self):
-        """The API shows a task before the rankings contain it."""
-        suffix = self.address.replace(".", "_")
-        hosts = {self.hosts[task] for task in self.tasks}
-
-        def is_ranked(node):
-            first = set(re.findall(r"169\.254\.\d+\.\d+", node.run("nft", "list", "map", "ip", "muster_return", f"first_{suffix}").stdout))
-            sets = ("direct_b", "served") if node in hosts else ("direct_b",)
-            return len(first) == len(hosts - {node}) and all(f"{self.address} " in node.run("nft", "list", "set", "ip", "muster_return", name).stdout for name in sets)
-
-        for node in self.site.nodes:
-            wait_until(lambda: is_ranked(node), f"node {node.number} ranks all tasks")  # noqa: B023
-
-    @contextlib.contextmanager
-    def clients(self, mode="direct", nodes=()):
-        """Yields 30 open connections."""
-        self.wait_for_mode(mode, nodes)
-        if mode == "direct":
-            self.wait_for_kernels()
-        with Clients(self.site.client, self.address) as clients:
-            clients.open(24, 6)
-            yield clients
-
-
 @pytest.fixture
 def app(site):
     site.route_through(site.nodes[0])
-    app = App(site)
-    yield app
-    for task in list(app.tasks):
-        app.end(task)
+    with App(site) as app:
+        yield app
 
 
 @contextlib.contextmanager
@@ -135,22 +55,6 @@ def has_relay(node):
 
 def has_lease(node):
     return LEASE in node.ip("address show dev lo")
-
-
-def sent_packets(node):
-    return json.loads(node.sh(f"ip -json -statistics link show {DEVICE}"))[0]["stats64"]["tx"]["packets"]
-
-
-def new_sources(host, address, count=20):
-    with Clients(host, address) as clients:
-        clients.open(count, 0)
-        return clients.sources()
-
-
-def send_to_tunnel(sender, node, packet):
-    payload = vxlan_payload(node.address, packet)
-    with sender.open_socket(socket.SOCK_DGRAM) as outer:
-        outer.sendto(payload[:4] + struct.pack("!I", VNI << 8) + payload[8:], (node.address, PORT))
 
 
 def problem_kinds(node):
@@ -258,24 +162,20 @@ def test_drained_task_keeps_its_connections_and_gets_no_new_one(site, app):
         assert clients.tasks()[drained] > 0 and clients.broken() == []
 
 
-def test_mode_is_reported_as_direct_only_after_the_kernel_relays(site, app):
-    """The load balancer's rules come first, so the first connections after a drain can be masqueraded."""
+def test_first_connections_after_an_undrain_are_relayed(site, app):
     entry = site.nodes[0]
     app.launch(3)
-    for _ in range(10):
-        app.wait_for_kernels()
-        app.wait_for_mode("direct")
-        site.set_drained(app.tasks[0])
-        wait_until(lambda: app.address not in entry.sh("nft list set ip muster_return direct_b"), "the VIP refuses connections")
-        assert app.mode(entry) == "direct"
-        with concurrent.futures.ThreadPoolExecutor() as pool:
-            undrain = pool.submit(site.set_drained, app.tasks[0], False)
-            vip = wait_until(lambda: (one := site.vip(entry, app.name))["backend"][0]["state"] == "in" and one, interval=0)
-            assert vip["direct_return"].get("reason") in (None, "pending")
-            if "reason" not in vip["direct_return"]:
-                assert new_sources(site.client, app.address, 1) == {CLIENT}
-            undrain.result()
-    app.wait_for_mode("direct")
+    app.wait_for_kernels()
+    with Clients(site.client, app.address) as clients:
+        clients.start_connecting()
+        for _ in range(3):
+            site.set_drained(app.tasks[0])
+            wait_until(lambda: not app.is_in(site.nodes[2], "served") and app.vip(entry)["backend"][0]["state"] == "draining", "the task is drained")
+            assert app.is_in(entry, "direct_b") and app.mode(entry) == "direct"
+            site.set_drained(app.tasks[0], False)
+            clients.wait_for_new_connections(5)
+        clients.stop_connecting()
+    assert entry.sh(f"conntrack -L --src-nat --orig-dst {app.address} 2>/dev/null") == ""
 
 
 def test_vip_without_a_usable_task_refuses_immediately(site, app):
@@ -299,19 +199,29 @@ def test_sender_whose_connection_no_node_knows_is_reset(site, app):
 
 
 def test_different_views_reset_no_live_connection(site, app):
-    """A node's view omits the connections' node, twice. The wait of the first time must not count for the second."""
+    """A node's view omits the connections' node, twice. The first time must not count for the second, even for repeated keepalives."""
     paused = site.nodes[2]
     app.launch(4)
-    with app.clients() as clients:
+    app.wait_for_kernels()
+    with Clients(site.client, app.address) as clients:
+        clients.open(15, 0, 15)
+        for connection in clients.connections:
+            client = connection.writer.get_extra_info("socket")
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            for option, value in ((socket.TCP_KEEPIDLE, 1), (socket.TCP_KEEPINTVL, 1), (socket.TCP_KEEPCNT, 100)):
+                client.setsockopt(socket.IPPROTO_TCP, option, value)
+        app.launch(3, 3, 3)
+        app.wait_for_kernels()
         for _ in range(2):
-            app.launch(3, 3, 3)
-            wait_until(lambda: "169.254" in paused.sh(f"nft list map ip muster_return following_{app.address.replace('.', '_')}"))
-            paused.kill()
-            paused.sh(f"nft flush map ip muster_return following_{app.address.replace('.', '_')}")
-            wait_until(lambda: CLIENT in paused.sh("nft list set ip muster_return orphans"), "packets of live connections end at the wrong node")
-            site.restart(paused)
-            assert clients.broken() == []
-            wait_until(lambda: CLIENT not in paused.sh("nft list set ip muster_return waiting"), "the wait has ended")
+            paused.process.send_signal(signal.SIGSTOP)
+            try:
+                paused.sh(f"nft flush map ip muster_return following_{app.address.replace('.', '_')}")
+                time.sleep(1.5)  # each idle client sends a keepalive
+                wait_until(lambda: CLIENT in app.listing(paused, "set", "waiting_segments"), "packets of live connections end at the wrong node")
+            finally:
+                paused.process.send_signal(signal.SIGCONT)
+            wait_until(lambda: CLIENT not in app.listing(paused, "set", "waiting_segments"), "the wait has ended")
+        assert clients.broken() == []
 
 
 def test_restart_keeps_the_device_the_table_and_the_mode(site, app):
@@ -386,6 +296,7 @@ def test_starting_daemon_blocks_a_tunnel_without_rules_before_it_has_the_state()
 def test_saved_ruleset_loads_without_the_device(site, app):
     app.launch(2, 3)
     app.wait_for_mode("direct")
+    site.nodes[1].sh(f"nft add element ip muster_return orphan_segments '{{ {CLIENT} . 1 . 2 }}'")
     saved = site.nodes[1].sh("nft list table ip muster_return; nft list table ip6 muster_return")
     subprocess.run(["unshare", "--net", "nft", "-f", "-"], input=saved, text=True, check=True)
 
@@ -415,8 +326,6 @@ def test_removing_the_option_breaks_no_connection(site, app):
         wait_until(lambda: new_sources(site.client, app.address) == {site.nodes[0].address}, "new connections are masqueraded")
         site.route_through(site.nodes[1])
         assert clients.broken() == []
-    app.end(app.tasks[0])
-    wait_until(lambda: app.address not in site.nodes[0].sh("nft list set ip muster_return addresses"), "the VIP has left the table")
 
 
 def test_node_that_cannot_relay_has_a_problem_and_no_lease(site, app):
@@ -517,15 +426,13 @@ def test_network_policy_applies_to_the_clients_address():
         site.route_through(entry)
         node.wait_for_subnet("10.128.")
         for name, allow, expected in (("open", CLIENTS, ALLOWED), ("closed", "@nodes, 198.51.100.0/24", REFUSED)):
-            app, task = App(site), Task(node, f"{name}.1", policy_labels(name, allow))
+            app = App(site)
+            task = Task(node, f"{app.name}.80", policy_labels(name, allow))
             with contextlib.ExitStack() as stack:
                 stack.callback(task.remove)
                 task.serve(80)
                 task.call("ADD")
-                site.master.start_task(task_document(task.task_id, node.number, [task.address], task.labels) | app.discovery(80))
-                app.tasks.append(task.task_id)
-                app.hosts[task.task_id] = node
-                app.settle()
+                app.report(node.number, 80, "tcp", [task.address], task.labels)
                 app.wait_for_kernels()
                 before = sent_packets(entry)
                 assert [connect_tcp(site.client, app.address, 80) for _ in range(10)] == [expected] * 10
@@ -533,12 +440,10 @@ def test_network_policy_applies_to_the_clients_address():
                 assert connect_tcp(entry, app.address, 80) == (REFUSED if expected == ALLOWED else ALLOWED)
 
 
-def test_strict_conntrack_keeps_connections(site, app):
+def test_strict_conntrack_keeps_connections_and_resets_unknown_ones(site, app):
     def set_loose(value):
         for node in site.nodes:
             node.sysctl("net.netfilter.nf_conntrack_tcp_loose", value)
-        for node in site.nodes:
-            wait_until(lambda: ("fin" in node.sh("nft list chain ip muster_return pass_on")) == bool(value), "the rules have changed")  # noqa: B023
 
     app.launch(4)
     set_loose(0)
@@ -547,5 +452,10 @@ def test_strict_conntrack_keeps_connections(site, app):
             app.launch(2, 3, 3)
             site.route_through(site.nodes[1])
             assert clients.broken() == []
+        with Clients(site.client, app.address) as clients:
+            clients.open(10, 0)
+            for node in site.nodes:
+                node.sh("conntrack -F")
+            assert [error for _, error in clients.broken()] == ["reset"] * 10
     finally:
         set_loose(1)
