@@ -1,10 +1,8 @@
 """The guarantees of direct return, with static routes. Nodes 1 and 2 are entry nodes, and nodes 2 to 4 run tasks."""
 
 import contextlib
-import signal
 import socket
 import subprocess
-import time
 
 import pytest
 
@@ -212,16 +210,17 @@ def test_different_views_reset_no_live_connection(site, app):
                 client.setsockopt(socket.IPPROTO_TCP, option, value)
         app.launch(3, 3, 3)
         app.wait_for_kernels()
-        for _ in range(2):
-            paused.process.send_signal(signal.SIGSTOP)
-            try:
-                paused.sh(f"nft flush map ip muster_return following_{app.address.replace('.', '_')}")
-                time.sleep(1.5)  # each idle client sends a keepalive
+        paused.kill()
+        try:
+            paused.run("nft", "-f", "-", check=True, input=f"""add set ip muster_return skipped {{ type ipv4_addr; timeout 1500ms; }}
+                insert rule ip muster_return following_{app.address.replace('.', '_')} ip saddr @skipped return""")
+            for _ in range(2):
+                paused.sh(f"nft add element ip muster_return skipped '{{ {CLIENT} }}'")
                 wait_until(lambda: CLIENT in app.listing(paused, "set", "waiting_segments"), "packets of live connections end at the wrong node")
-            finally:
-                paused.process.send_signal(signal.SIGCONT)
-            wait_until(lambda: CLIENT not in app.listing(paused, "set", "waiting_segments"), "the wait has ended")
-        assert clients.broken() == []
+                wait_until(lambda: CLIENT not in app.listing(paused, "set", "waiting_segments"), "the wait has ended")
+            assert clients.broken() == []
+        finally:
+            site.start()
 
 
 def test_restart_keeps_the_device_the_table_and_the_mode(site, app):

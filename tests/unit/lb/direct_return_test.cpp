@@ -217,16 +217,19 @@ TEST_CASE_FIXTURE(Planning, "direct return: the mode is pending until the kernel
 
 TEST_CASE_FIXTURE(Planning,
                   "direct return: the option implies locality only while it is in effect") {
+  const auto count_active = [this] {
+    return std::ranges::count(table.desired(vip)->backends, 1, &Backend::weight);
+  };
   apply(added(task_on(1, 1)));
   apply(added(task_on(2, 2)));
-  CHECK(table.active_backends(vip).size() == 1);
+  CHECK(count_active() == 1);
   CHECK(table.set_masqueraded({vip}) == std::vector{vip});
-  CHECK(table.active_backends(vip).size() == 2);
+  CHECK(count_active() == 2);
   CHECK(table.set_masqueraded({vip}).empty());
   CHECK(table.set_masqueraded({}) == std::vector{vip});
-  CHECK(table.active_backends(vip).size() == 1);
+  CHECK(count_active() == 1);
   table.disable_direct_return();
-  CHECK(table.active_backends(vip).size() == 2);
+  CHECK(count_active() == 2);
 }
 
 TEST_CASE_FIXTURE(Planning, "direct return: a standby has no weight, unless a node runs 0.9.0") {
