@@ -10,9 +10,6 @@ namespace muster {
 
 /// Takes the place of the framework name in the names of static VIPs: `db.external`.
 inline constexpr std::string_view kExternal = "external";
-/// The ID of the framework, and of the Mesos agent, that own the backends of static VIPs. A Mesos
-/// master never assigns this ID.
-inline constexpr std::string_view kExternalFramework = "muster-external";
 
 /// A backend of a static VIP that is given by host name.
 struct HostBackend {

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/assert.hpp"
-#include "base/external_vip.hpp"
+#include "base/task_origin.hpp"
 #include "cluster/core/join_deltas.hpp"
 #include "cluster/core/saved_state.hpp"
 
@@ -284,7 +284,7 @@ std::vector<RecordWrite> Cluster::adopt_slice(Publishing& publishing, std::size_
     publishing.adoption->owners = true;
     for (const auto& [id, agent] : table_.agents()) {
       // The record of a stale agent would make the other nodes' stale tasks on it visible.
-      const bool is_stale = !table_.is_confirmed_agent(id) && id.str() != kExternalFramework;
+      const bool is_stale = !table_.is_confirmed_agent(id) && is_from_mesos(id);
       (is_stale ? saved : known).push_back(table_.read(shard_of(*agent), record_key(id)));
     }
     publishing.has_unpublished_agents = !saved.empty();
@@ -307,7 +307,7 @@ std::vector<RecordWrite> Cluster::adopt_slice(Publishing& publishing, std::size_
       take(row.shard_of(*word), record_key(key));
     } else if (word != nullptr && publishing.adoption->takes_saved_tasks) {
       // No master confirms static backends and terminations, so they are published as they are.
-      const bool is_stale = !word->has_ended() && key.framework.str() != kExternalFramework;
+      const bool is_stale = !word->has_ended() && is_from_mesos(key.framework);
       (is_stale ? saved : known).push_back(table_.read(row.shard_of(*word), record_key(key)));
     }
     publishing.terminations.adopt(key, row);

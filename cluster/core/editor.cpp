@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/assert.hpp"
-#include "base/external_vip.hpp"
+#include "base/task_origin.hpp"
 
 namespace muster::cluster {
 namespace {
@@ -226,7 +226,7 @@ void Editor::sweep_tasks(std::size_t& budget) {
   auto task = sweep_from_ ? tasks_.lower_bound(*sweep_from_) : tasks_.begin();
   for (; task != tasks_.end() && budget > 0; ++task, --budget) {
     if (task->second.seen == snapshot_) continue;
-    if (task->first.framework.str() == kExternalFramework) continue;  // not in Mesos snapshots
+    if (!is_from_mesos(task->first.framework)) continue;
     if (has_ended_unnoticed(task->first, task->second)) {
       removing_.push_back(task->first);
       continue;
@@ -416,7 +416,7 @@ void Editor::sweep_owners(Map& map, Hold& hold, TimePoint heard, Writes& out) {
   std::vector<typename Hold::Candidate> absent;
   for (const auto& [id, owner] : map) {
     if (!owner.published || owner.leaving || owner.seen == snapshot_) continue;
-    if (id.str() == kExternalFramework) continue;   // not in Mesos snapshots
+    if (!is_from_mesos(id)) continue;
     absent.push_back({id, 1 + owner.told_weight});  // with it goes from sight what it was told of
   }
   std::size_t present = map.size();
@@ -738,7 +738,7 @@ void Editor::adopt_task(const Task& task, std::uint64_t hash, Source source) {
   Entry& entry = *found;
   note_uses(entry, task);
   entry.hash = source == Source::unpublished ? 0 : hash;
-  if (source != Source::replica && task.framework_id.str() != kExternalFramework) {
+  if (source != Source::replica && is_from_mesos(task)) {
     set_seen(entry, kStale);
   } else if (entry.seen == kStale) {
     set_seen(entry, 0);
@@ -894,7 +894,7 @@ std::vector<HoldDown<TaskKey>::Candidate> Editor::unaccounted() const {
   std::vector<HoldDown<TaskKey>::Candidate> tasks;
   for (const auto& [key, task] : tasks_) {
     if (task.seen == snapshot_ || task.agent->second.unseen || hold_tasks_.holds(key)) continue;
-    if (key.framework.str() == kExternalFramework) continue;  // not in Mesos snapshots
+    if (!is_from_mesos(key.framework)) continue;
     tasks.push_back({key, task.weight, GoneReason::lost});
   }
   return tasks;

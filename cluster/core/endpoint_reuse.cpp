@@ -2,14 +2,14 @@
 
 #include <algorithm>
 
-#include "base/external_vip.hpp"
+#include "base/task_origin.hpp"
 
 namespace muster::cluster {
 namespace {
 
 /// Static backends are not Mesos tasks, and may share an endpoint with one.
 bool is_mesos_task(const TaskKey& key) {
-  return key.framework.str() != kExternalFramework;
+  return is_from_mesos(key.framework);
 }
 
 bool may_listen(const Task& task) {

@@ -5,6 +5,7 @@
 #include <string_view>
 #include <tuple>
 
+#include "base/task_origin.hpp"
 #include "cluster/core/find_member.hpp"
 
 namespace muster::cluster {
@@ -202,7 +203,7 @@ void External::set_members(std::span<const Member> members, TimePoint now) {
 void External::note(const ClusterDelta& delta) {
   for (const Change<Task>& change : delta.tasks) {
     const Task& task = change.after ? *change.after : *change.before;
-    if (task.framework_id.str() != kExternalFramework) continue;
+    if (is_from_mesos(task)) continue;
     if (const auto key = parse_static_task_key(key_of(task))) changed_.insert(key->vip);
   }
 }

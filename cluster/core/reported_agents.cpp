@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/external_vip.hpp"
+#include "base/task_origin.hpp"
 
 namespace muster::cluster {
 namespace {
@@ -23,14 +23,13 @@ std::vector<RecordWrite> ReportedAgents::mark(const Observation& observation) {
   }
   for (const Agent& agent : observation.agents) listed_.insert(agent.id);
   // A master that shows no task at all may be hiding them from this node.
-  shows_tasks_ = shows_tasks_ || !observation.task_slices.empty() ||
-                 std::ranges::any_of(observation.tasks, [](const Task& task) {
-                   return task.framework_id.str() != kExternalFramework;
-                 });
+  shows_tasks_ =
+      shows_tasks_ || !observation.task_slices.empty() ||
+      std::ranges::any_of(observation.tasks, [](const Task& task) { return is_from_mesos(task); });
   std::vector<RecordWrite> writes;
   if (!shows_tasks_) return writes;
   for (const AgentId& agent : std::exchange(listed_, {})) {
-    if (agent.str() == kExternalFramework) continue;
+    if (!is_from_mesos(agent)) continue;
     marked_.insert(agent);
     writes.push_back(mark_of(agent, true));
   }

@@ -6,12 +6,13 @@
 #include <utility>
 
 #include "base/fields.hpp"
+#include "base/task_origin.hpp"
 
 namespace muster::cluster {
 namespace {
 
 const FrameworkId& static_framework_id() {
-  static const FrameworkId id{std::string{kExternalFramework}};
+  static const FrameworkId id{std::string{kStaticVipFrameworkId}};
   return id;
 }
 
@@ -32,7 +33,7 @@ auto configured_backends(const StaticBackends& backends) {
 }  // namespace
 
 Agent static_agent() {
-  return {AgentId{std::string{kExternalFramework}}, std::string{kExternal}, {}, {}};
+  return {AgentId{std::string{kExternalAgentId}}, std::string{kExternal}, {}, {}};
 }
 
 Framework static_framework() {

@@ -10,12 +10,12 @@
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 
-#include "base/external_vip.hpp"
 #include "base/io/exceptions.hpp"
 #include "base/io/local_addresses.hpp"
 #include "base/nearest.hpp"
 #include "base/policy_labels.hpp"
 #include "base/task_identity.hpp"
+#include "base/task_origin.hpp"
 #include "daemon/diagnosis/app_directory.hpp"
 #include "daemon/diagnosis/port_inspection.hpp"
 #include "daemon/edge/edge_module.hpp"
@@ -83,7 +83,7 @@ EndpointProbes::Targets probe_targets(const DiagnosisInput& input) {
     if (vip.status.vip.protocol != Protocol::tcp) continue;
     // A static backend has no labels, but may be a protected container.
     const bool is_protected = std::ranges::any_of(vip.tasks, [](const auto& task) {
-      return has_group_label(*task->edge_labels) || task->framework_id.str() == kExternalFramework;
+      return has_group_label(*task->edge_labels) || !has_agent(*task);
     });
     for (const auto& backend : vip.status.backends) {
       if (backend.weight > 0 || backend.rests) targets[backend.endpoint] |= is_protected;

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "base/canary_label.hpp"
-#include "base/external_vip.hpp"
 #include "base/policy_labels.hpp"
 #include "base/task_identity.hpp"
+#include "base/task_origin.hpp"
 #include "base/text.hpp"
 #include "daemon/http/responses.hpp"
 #include "daemon/lb/listings.hpp"
@@ -16,10 +16,6 @@ namespace muster::daemon {
 namespace {
 
 using VipBackend = lb::Balancer::VipStatus::B;
-
-bool is_static_backend(const Task& task) {
-  return task.framework_id.str() == kExternalFramework;
-}
 
 const char* describe_probe(ProbeResult result) {
   if (result == ProbeResult::accepted) return "accepts connections";
@@ -48,7 +44,7 @@ class BackendRows {
 
  private:
   void add_task(const Task& task) {
-    is_static_ |= is_static_backend(task);
+    is_static_ |= origin_of(task) == Origin::static_vip;
     bool has_endpoint = false;
     const auto is_this_vip = [this](const VipLabel& label) { return vip_label(label) == label_; };
     for (const TaskPort& port : task.ports) {
@@ -136,7 +132,7 @@ class BackendRows {
 
   void add_unused(const Task& task, const std::string& endpoint) {
     const Reason reason = node_.reason_of(task);
-    if (is_static_ && !is_static_backend(task)) {
+    if (is_static_ && is_from_mesos(task)) {
       add_row(task, endpoint, "out", Reason::vip_shadowed).why =
           condition_text(Reason::vip_shadowed);
     } else if (reason != Reason::ok) {
@@ -220,7 +216,7 @@ VipDiagnosis diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& ta
   }
   std::set<std::string> apps;
   for (const auto& task : tasks) {
-    if (!is_static_backend(*task)) apps.insert(app_id_of(*task));
+    if (is_from_mesos(*task)) apps.insert(app_id_of(*task));
     report.has_group = report.has_group || has_group_label(*task->edge_labels);
   }
   report.apps.assign(apps.begin(), apps.end());

@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "base/external_vip.hpp"
+#include "base/task_origin.hpp"
 
 namespace muster::lb {
 namespace {
@@ -15,14 +16,11 @@ const typename Map::mapped_type* value_at(const Map& map, const Key& key) {
   return found == map.end() ? nullptr : &found->second;
 }
 
-bool is_external(const Task& task) {
-  return task.framework_name == kExternal;
-}
-
 }  // namespace
 
 std::string app_name(const Task& task) {
-  return is_external(task) ? task.name + '.' + std::string{kExternal} : task.name;
+  return origin_of(task) == Origin::static_vip ? task.name + '.' + std::string{kExternal}
+                                               : task.name;
 }
 
 AddressBook::AddressBook(const Tasks& tasks, const Allocations& allocations,
@@ -79,7 +77,7 @@ void AddressBook::add_location(const Task& task, const std::string& app) {
         if (is_node_address(endpoint.address)) ports_.emplace(endpoint.port, app);
       }
     }
-  } else if (is_local || is_external(task)) {
+  } else if (is_local || !has_agent(task)) {
     for (const IpAddress& address : task.addresses) addresses_.emplace(address, app);
   }
 }

@@ -5,8 +5,8 @@
 #include <span>
 
 #include "base/canary_label.hpp"
-#include "base/external_vip.hpp"
 #include "base/policy_labels.hpp"
+#include "base/task_origin.hpp"
 
 namespace muster::lb {
 namespace {

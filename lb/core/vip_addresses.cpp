@@ -3,7 +3,7 @@
 #include <iterator>
 #include <variant>
 
-#include "base/external_vip.hpp"
+#include "base/task_origin.hpp"
 
 namespace muster::lb {
 namespace {
@@ -107,7 +107,7 @@ void VipAddresses::count_servers(const ClusterDelta& delta, std::set<Vip>& touch
   }
   for (const auto& change : delta.tasks) {
     count_change(change, [&](const Task& task, bool is_added) {
-      if (task.framework_id.str() != kExternalFramework) return;
+      if (has_agent(task)) return;
       for (const IpAddress& address : task.addresses) {
         count_user(address, &Users::static_backends, is_added, touched);
       }

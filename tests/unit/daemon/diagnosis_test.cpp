@@ -6,7 +6,7 @@
 
 #include <doctest/doctest.h>
 
-#include "base/external_vip.hpp"
+#include "base/task_origin.hpp"
 #include "daemon/apps/label_faults.hpp"
 #include "daemon/diagnosis/app_status.hpp"
 #include "daemon/diagnosis/port_inspection.hpp"
@@ -157,7 +157,7 @@ TEST_CASE("a local container's backend is matched to its task by the published p
 
 TEST_CASE("a static VIP works, but the app that declares its name fails") {
   Task server = web_task(9);
-  server.framework_id = FrameworkId{std::string{kExternalFramework}};
+  server.framework_id = FrameworkId{std::string{kStaticVipFrameworkId}};
   DiagnosisInput facts{.id = "/web", .tasks = shared_tasks({web_task(1)})};
   facts.vips.push_back({web_vip({serving(9)}), shared_tasks({server, web_task(1)})});
   const api::App app = diagnose_app(facts);

@@ -8,8 +8,8 @@
 
 #include <doctest/doctest.h>
 
-#include "base/external_vip.hpp"
 #include "base/hash.hpp"
+#include "base/task_origin.hpp"
 #include "lb/core/vip_status.hpp"
 #include "lb/core/vip_table.hpp"
 #include "tests/support/lb_samples.hpp"
@@ -401,7 +401,7 @@ TEST_CASE_FIXTURE(Planning, "direct return: unsupported VIPs have a reason") {
     expected = MasqueradeReason::outside_vip_range;
   }
   SUBCASE("a static VIP") {
-    declared.framework_id = FrameworkId{std::string{kExternalFramework}};
+    declared.framework_id = FrameworkId{std::string{kStaticVipFrameworkId}};
     expected = MasqueradeReason::static_vip;
   }
   SUBCASE("a canary") {
