@@ -388,6 +388,7 @@ void Catalog::add_aliases(ZoneTable& table) const {
       alias(std::string{zone} + '.' + under, std::string{zone} + ".thisdcos.directory");
     }
     alias("mesos." + under, options_.domain);
+    table.apexes.back().keeps_alias = true;
   }
 }
 

@@ -85,6 +85,7 @@ Place place_in(const ZoneSnapshot& zones, std::string_view padded,
   place.zone = apex->zone;
   place.apex_size = apex->wire.size();
   place.alias = apex->alias;
+  place.keeps_alias = apex->keeps_alias;
   if (apex->alias) place.node = find_alias(zones, padded, *apex);
   const Zone& zone = zones.table().zones[apex->zone];
   if (zone.wildcard) place.node = find_wildcard(zones, zone.apex);
@@ -150,7 +151,7 @@ Answer Responder::respond() noexcept {
   if (at_apex && query_.qtype == type::kSoa) return soa(zone);
   if (place.node != nullptr) {
     const NodeView node{place.node};
-    if (positive(node, place.alias)) return finish(rcode::kNoError);
+    if (positive(node, place)) return finish(rcode::kNoError);
     if (cname_of(place.node)) return chase(place);
   }
   if (zone.partial) return forward();
@@ -208,14 +209,27 @@ Answer Responder::transfer(const Place& place) noexcept {
 }
 
 // ANY gets one RRset, whichever is first (RFC 8482 §4.1).
-bool Responder::positive(NodeView node, bool alias) noexcept {
+bool Responder::positive(NodeView node, const Place& place) noexcept {
   const auto set = node.served(query_.qtype);
   if (!set) return false;
   flags_ |= flag::kAuthoritative;
+  if (place.keeps_alias && set->type() == type::kSrv) {
+    zone_apex_ = zones_.table().zones[place.zone].apex;
+    alias_apex_ = query_.wire().substr(query_.name_size - place.apex_size);
+  }
   const bool whole = write_set(*set, set->row_of(options_.rotation % set->served()), kHeaderSize);
   // Their owners are told by where they stand in the question: under an alias they would be others.
-  if (whole && set->type() == type::kSrv && !alias) write_targets(*set);
+  if (whole && set->type() == type::kSrv && (!place.alias || place.keeps_alias)) {
+    write_targets(*set);
+  }
   return true;
+}
+
+/// Returns false if the target has no name under the alias: it is too long, or in another zone.
+bool Responder::fits_alias(const RecordTarget& target) const noexcept {
+  return target.shared.size() >= zone_apex_.size() &&
+         target.own.size() + target.shared.size() - zone_apex_.size() + alias_apex_.size() <=
+             Name::kMaxWireSize;
 }
 
 // From row `first` on as many as fit: clients without TCP (old musl) use these. `owner` says where
@@ -234,8 +248,12 @@ bool Responder::write_set(const RecordSet& set, std::size_t first, std::size_t o
   for (std::size_t left = set.served(); left > 0; row = row + 1 < set.rows() ? row + 1 : 0) {
     if (!set.is_served(row)) continue;
     --left;
-    const RecordTarget to = address == 0 ? set.target(row) : RecordTarget{};
-    const std::size_t size = address + to.data_size();
+    RecordTarget to = address == 0 ? set.target(row) : RecordTarget{};
+    if (!alias_apex_.empty()) {
+      if (!fits_alias(to)) continue;
+      to.shared.remove_suffix(zone_apex_.size());
+    }
+    const std::size_t size = address + to.data_size() + alias_apex_.size();
     if (fixed.size() + size > room) {
       flags_ |= flag::kTruncated;
       answer_.truncated = true;
@@ -255,7 +273,7 @@ bool Responder::write_set(const RecordSet& set, std::size_t first, std::size_t o
     }
     write16(fixed.data() + fixed.size() - 2, size);
     writer_.raw(fixed.data(), fixed.size());
-    for (const std::string_view part : {to.service, to.own, to.shared}) {
+    for (const std::string_view part : {to.service, to.own, to.shared, alias_apex_}) {
       if (!part.empty()) writer_.raw(part.data(), part.size());
     }
   }
@@ -272,7 +290,7 @@ void Responder::write_targets(const RecordSet& set) noexcept {
     // The ports of one target follow each other.
     if (!fits || target.same_name(last) || writer_.size() - before.size() > kMaxAdditional) return;
     last = target;
-    fits = write_addresses(target);
+    fits = !fits_alias(target) || write_addresses(target);
   });
   if (fits) return;
   writer_ = before;
@@ -311,7 +329,8 @@ bool Responder::write_address(const RecordTarget& target, std::uint16_t of,
   if (root) {
     writer_.u8(0);
   } else {
-    writer_.u16(0xC000 | (kHeaderSize + query_.name_size - target.shared.size()));
+    writer_.u16(0xC000 | (kHeaderSize + query_.name_size - target.shared.size() +
+                          zone_apex_.size() - alias_apex_.size()));
   }
   writer_.u16(of);
   writer_.u16(kClassIn);

@@ -20,7 +20,8 @@ struct Place {
   const std::byte* node = nullptr;
   std::uint8_t zone = Answer::kNoZone;
   std::size_t apex_size = 0;
-  bool alias = false;  // it is asked for under another zone's name
+  bool alias = false;        // it is asked for under another zone's name
+  bool keeps_alias = false;  // see Apex
 };
 
 /// Answers one well-formed query: what answer() does after parsing. Lives on the stack for it.
@@ -41,7 +42,8 @@ class Responder {
   Answer forward() noexcept;
   Answer transfer(const Place& place) noexcept;
 
-  bool positive(NodeView node, bool alias) noexcept;
+  bool positive(NodeView node, const Place& place) noexcept;
+  bool fits_alias(const RecordTarget& target) const noexcept;
   bool write_set(const RecordSet& set, std::size_t first, std::size_t owner) noexcept;
   void write_targets(const RecordSet& set) noexcept;
   bool write_addresses(const RecordTarget& target) noexcept;
@@ -64,6 +66,9 @@ class Responder {
   std::size_t flags_ = 0;
   SectionCounts counts_;
   Answer answer_;
+  // Set if SRV targets end with the question's alias instead of the zone's apex.
+  std::string_view zone_apex_;
+  std::string_view alias_apex_;
 };
 
 }  // namespace muster::dns

@@ -38,6 +38,8 @@ struct Apex {
   std::string wire;
   std::uint8_t zone;
   bool alias;
+  /// SRV targets get this alias too, because other clusters can resolve them only under it.
+  bool keeps_alias = false;
 };
 
 /// What does not change while the process runs.

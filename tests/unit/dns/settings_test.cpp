@@ -148,6 +148,35 @@ TEST_CASE("names below a cluster's key are those of the cluster") {
   CHECK(answer(other, *zones, {}, out, query).kind == Answer::Kind::forward);
 }
 
+TEST_CASE("SRV targets keep the cluster's key, and no other alias") {
+  Task task = make_task("web.1", "web");
+  task.host_ports = {port(31000)};
+  const auto zones = zones_of({.cluster_key = "abc123"}, task);
+  const std::string plain = ask(*zones, "_web._tcp.marathon.mesos", type::kSrv).data(1).at(0);
+  CHECK(ask(*zones, "_web._tcp.marathon.mesos.thisdcos.directory", type::kSrv).data(1) ==
+        Texts{plain});
+  const Reply keyed = ask(*zones, "_web._tcp.marathon.mesos.abc123.dcos.directory", type::kSrv);
+  REQUIRE(keyed.data(1) == Texts{plain + "abc123.dcos.directory."});
+  const std::string target = keyed.data(1).at(0).substr(plain.rfind(' ') + 1);
+  CHECK(keyed.records.at(1).owner == target);
+  CHECK(keyed.data(3) == ask(*zones, target, type::kA).data(1));
+}
+
+TEST_CASE("an SRV target that the cluster's key would make too long is omitted") {
+  Task task = make_task("web.1", "web");
+  task.host_ports = {port(31000)};
+  const std::string label(60, 'f');
+  task.framework_name = label + '.' + label + '.' + label;
+  const std::string owner = "_web._tcp." + task.framework_name + ".mesos.";
+  for (const std::size_t key_size : {20U, 37U}) {
+    const std::string key(key_size, 'k');
+    const auto zones = zones_of({.cluster_key = key}, task);
+    const Reply reply = ask(*zones, owner + key + ".dcos.directory", type::kSrv);
+    CHECK(reply.rcode == rcode::kNoError);
+    CHECK(reply.data(1).size() == (key_size == 20 ? 1 : 0));
+  }
+}
+
 TEST_CASE("this node's public addresses and its loopback's reverse are there") {
   const auto zones = zones_of({.public_addresses = {ip("203.0.113.9"), ip("2001:db8::9")}},
                               make_task("web.1", "web"));
