@@ -126,6 +126,7 @@ void Editor::run_phase(std::size_t& budget, TimePoint now, WallTime wall, Writes
       if (vips_.pending()) return;
       // The sweep may have been past what was adopted meanwhile.
       if (std::exchange(late_, false)) return go_on(true, Phase::sweep);
+      release_unused_ipv6(out);
       observation_ = nullptr;
       return go_on(true, Phase::idle);
   }
@@ -509,7 +510,13 @@ std::vector<RecordWrite> Editor::on_timer(TimePoint now, WallTime wall) {
   note_time(now, wall);
   write_vips(vips_.expire(last_wall_seconds_), out);
   write_vips(vips_.settle(last_wall_seconds_, kMaxSettled), out);
+  if (!busy()) release_unused_ipv6(out);
   return out;
+}
+
+/// Before the first snapshot, and while the master recovers, IPv6 tasks may only be unknown.
+void Editor::release_unused_ipv6(Writes& out) {
+  if (snapshot_ > 0 && !recovering_) write_vips(vips_.release_unused_ipv6(), out);
 }
 
 std::optional<TimePoint> Editor::next_deadline() const {

@@ -221,6 +221,7 @@ class Editor {
   void forget_unseen(Owner&);
   void hold_unaccounted(TimePoint heard);
   std::vector<HoldDown<TaskKey>::Candidate> unaccounted() const;
+  void release_unused_ipv6(Writes& out);
   void write_vips(const std::vector<VipAllocator::Changed>&, Writes& out);
   void adopt_one(const RecordWrite&, Source);
   void adopt_task(const Task&, std::uint64_t hash, Source);

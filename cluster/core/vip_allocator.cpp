@@ -150,6 +150,7 @@ void VipAllocator::settle_wanting(const VipName& name, std::int64_t wall_seconds
   record.allocation.name = name;
   const bool gained = assign(record, uses_[name]);
   note_ended(changed);
+  if (record.allocation.v6 && uses_[name].v6 == 0) only_ipv4_.insert(name);
   if (!gained) return;
   if (known == entries_.end()) {
     record.sequence = next_sequence_++;
@@ -158,6 +159,23 @@ void VipAllocator::settle_wanting(const VipName& name, std::int64_t wall_seconds
   entries_.insert_or_assign(name, record);
   changed.emplace_back(name, std::move(record));
   disputed_.erase(name);
+}
+
+std::vector<VipAllocator::Changed> VipAllocator::release_unused_ipv6() {
+  std::vector<Changed> changed;
+  for (const VipName& name : std::exchange(only_ipv4_, {})) {
+    const auto uses = uses_.find(name);
+    const auto entry = entries_.find(name);
+    if (uses == uses_.end() || uses->second.v4 == 0 || uses->second.v6 > 0) continue;
+    if (entry == entries_.end()) continue;
+    VipAllocation& allocation = entry->second.allocation;
+    if (!allocation.v4 || !allocation.v6) continue;
+    owner_.erase(*allocation.v6);
+    allocation.v6.reset();
+    freed_ = true;
+    changed.emplace_back(name, entry->second);
+  }
+  return changed;
 }
 
 void VipAllocator::claim(const VipRecord& theirs, std::int64_t wall_seconds) {

@@ -69,6 +69,10 @@ class VipAllocator {
     return !touched_.empty() || !wanting_.empty() || !disputed_.empty() || !ended_.empty() ||
            retry_from_ || (freed_ && !starved_.empty());
   }
+  /// Releases the IPv6 address of each name whose backends are now all IPv4, because its AAAA
+  /// record would refuse clients. Call it only while all tasks are known. An IPv4 address is never
+  /// released like this, because a small range may give it to another name.
+  std::vector<Changed> release_unused_ipv6();
   /// Ends retentions.
   std::vector<Changed> expire(std::int64_t wall_seconds);
   /// When expire() next has something to do, Unix time.
@@ -122,8 +126,9 @@ class VipAllocator {
   std::set<std::pair<std::int64_t, VipName>> former_until_;
   std::set<VipName> disputed_;  // changed by claims since the last settle()
   std::set<VipName> touched_;
-  std::set<VipName> wanting_;   // touched, in use, and perhaps short of an address
-  std::vector<VipName> ended_;  // evicted since the last settle()
+  std::set<VipName> wanting_;    // touched, in use, and perhaps short of an address
+  std::set<VipName> only_ipv4_;  // in use without IPv6, but with such an address, when last settled
+  std::vector<VipName> ended_;   // evicted since the last settle()
 
   // In use, without an address: in which order they came, and the other way round.
   std::map<VipName, std::uint64_t> starved_;
