@@ -13,4 +13,5 @@ muster_pytest("alerts: faults in a cluster fire them, and deployments do not" e2
 muster_pytest("alerts: a failing site pages once, and ordinary operations never" e2e/metrics/site_alerts_test.py LABELS alerts TIMEOUT 600)
 muster_pytest("alerts: each failing app fires one alert" e2e/cli/app_health_test.py SELECT prometheus LABELS alerts)
 muster_pytest("metrics: the debug report has no control characters" e2e/cli/debug_report_test.py)
+muster_pytest("metrics: Prometheus discovers and scrapes tasks" e2e/metrics/task_discovery_test.py LABELS alerts)
 muster_pytest("metrics: promtool accepts the exposition" e2e/metrics/promtool_test.py LABELS alerts)

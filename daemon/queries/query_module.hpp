@@ -61,6 +61,7 @@ class QueryModule final : public Module {
 // Each function adds one route, and the handler of the cluster-wide query behind it. They are
 // defined in the *_api.cpp files of this directory, and keep references to their arguments.
 void add_tasks_route(Router& router, const QueryModule::Dependencies& modules);
+void add_prometheus_route(Router& router, const QueryModule::Dependencies& modules);
 void add_rollout_route(Router& router, const QueryModule::Dependencies& modules);
 void add_connections_route(Router& router, const QueryModule::Dependencies& modules);
 void add_connectivity_route(Router& router, const QueryModule::Dependencies& modules);
@@ -68,6 +69,7 @@ void add_calls_route(Router& router, const QueryModule::Dependencies& modules, L
 
 inline void QueryModule::add_routes(Router& router) {
   add_tasks_route(router, modules_);
+  add_prometheus_route(router, modules_);
   add_rollout_route(router, modules_);
   add_connections_route(router, modules_);
   add_connectivity_route(router, modules_);

@@ -11,6 +11,7 @@
 #include "daemon/http/router.hpp"
 #include "daemon/lb/listings.hpp"
 #include "daemon/queries/query_module.hpp"
+#include "daemon/queries/task_selection.hpp"
 #include "daemon/scheduler.hpp"
 #include "daemon/state/cluster_state.hpp"
 
@@ -25,17 +26,11 @@ std::string serialize_task(const api::Task& task) {
 
 /// Serializes task by task, because a JSON tree of 100,000 tasks is many times larger than its
 /// text.
-HttpResponse tasks_response(const StoredTasks& tasks, TaskFilter filter,
+HttpResponse tasks_response(const StoredTasks& tasks, const TaskFilter& filter,
                             const std::map<TaskKey, std::string>& health_reasons) {
-  for (const auto& stored : tasks) filter.app.note(stored->id());
   std::string body = "[";
   std::uint64_t hash = 0;
-  for (const auto& stored : tasks) {
-    // Each blocking query rebuilds its list after every change, so skip other tasks cheaply.
-    if (!filter.id.empty() && stored->id().str() != filter.id) continue;
-    if (!filter.app.matches(stored->id(), stored->name(), stored->discovery_name())) continue;
-    const Task task = stored->task();
-    if (!filter.matches(task)) continue;
+  for_each_match(tasks, filter, [&](const Task& task) {
     if (body.size() > 1) body += ",\n";
     api::Task entry = describe_task(task);
     const std::size_t begin = body.size();
@@ -43,10 +38,10 @@ HttpResponse tasks_response(const StoredTasks& tasks, TaskFilter filter,
     hash = mix(hash, std::hash<std::string_view>{}(std::string_view{body}.substr(begin)));
     // The reason is not hashed, because it contains an age that changes every second.
     const auto reason = health_reasons.find(key_of(task));
-    if (reason == health_reasons.end()) continue;
+    if (reason == health_reasons.end()) return;
     entry.health_reason = reason->second;
     body.replace(begin, std::string::npos, serialize_task(entry));
-  }
+  });
   return {.body = std::move(body) + "]\n", .content = hash};
 }
 
@@ -54,11 +49,7 @@ HttpResponse tasks_response(const StoredTasks& tasks, TaskFilter filter,
 
 void add_tasks_route(Router& router, const QueryModule::Dependencies& modules) {
   const auto list_tasks = [&modules](const Request& request) {
-    const cluster::Table& view = modules.state.view();
-    TaskFilter filter{.vip = VipFilter{request.text("vip"), view},
-                      .node = request.text("node"),
-                      .app = modules.scheduler.parse_app(request.text("app")),
-                      .id = request.text("id")};
+    TaskFilter filter = parse_task_filter(request, modules);
     StoredTasks candidates = filter.candidates(modules.state.task_index());
     return cacheable({[tasks = std::move(candidates), filter = std::move(filter),
                        reasons = modules.scheduler.health_reasons()] {
