@@ -22,10 +22,11 @@ struct Backend {
   Omittable<std::string> host_endpoint = {};       // the published port of a local container
   double share = 0;                                // of this node's new connections, from 0 to 1
   Omittable<std::uint64_t> open_connections = {};  // only with least_connections
+  Omittable<std::string> source = {};  // the DNS name from which a [[vip]] entry has the backend
 };
 BOOST_DESCRIBE_STRUCT(Backend, (),
                       (ip, port, endpoint, weight, connections, ejected, starting, standby, pending,
-                       state, last_resort, host_endpoint, share, open_connections))
+                       state, last_resort, host_endpoint, share, open_connections, source))
 
 /// Extends the format of dcos-net, which has `vip`, `protocol`, and `backend` with `ip` and `port`.
 struct Vip {

@@ -32,12 +32,13 @@ struct BackendState {
   double share = 0;          // of this node's new connections, from 0 to 1
   Omittable<std::uint64_t> open_connections = {};  // only with least_connections
   Omittable<bool> probe_passed = {};               // only with `probe`
+  Omittable<std::string> source = {};  // the DNS name from which a [[vip]] entry has the backend
 
   bool takes_connections() const { return state == "in"; }
 };
 BOOST_DESCRIBE_STRUCT(BackendState, (),
                       (endpoint, state, why, connections, task, agent, reason, last_resort, probe,
-                       share, open_connections, probe_passed))
+                       share, open_connections, probe_passed, source))
 
 /// How this node handles outside clients' new connections to a VIP with the option `direct_return`.
 struct DirectReturn {
@@ -68,11 +69,12 @@ struct VipReport {
   Omittable<std::uint64_t> canary_percent = {};
   Omittable<std::string> policy_note = {};  // why `policy` is not the requested one
   Omittable<DirectReturn> direct_return = {};
+  Omittable<bool> has_entry = {};  // a [[vip]] entry declares backends
 };
 BOOST_DESCRIBE_STRUCT(VipReport, (),
                       (vip, protocol, address, quarantined, planned, policy, backends, label, apps,
-                       has_group, usable, total, status, canary_percent, policy_note,
-                       direct_return))
+                       has_group, usable, total, status, canary_percent, policy_note, direct_return,
+                       has_entry))
 
 /// `/v1/diagnosis/vips` and `muster vip`
 using VipReports = std::vector<VipReport>;

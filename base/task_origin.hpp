@@ -52,4 +52,10 @@ inline bool has_agent(const Task& task) noexcept {
   return has_agent(task.framework_id);
 }
 
+/// Returns the DNS name from which an entry has this backend, or an empty string.
+inline std::string_view source_of(const Task& task) noexcept {
+  if (is_from_mesos(task) || task.ports.empty()) return {};
+  return task.ports.front().name;
+}
+
 }  // namespace muster

@@ -199,6 +199,45 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/ProtocolError"}
 
+  /v1/prometheus:
+    get:
+      operationId: listPrometheusTargets
+      tags: [State]
+      summary: List the ports of Mesos tasks for Prometheus's `http_sd_configs`
+      parameters:
+        - name: port
+          in: query
+          description: Port name.
+          schema: {type: string}
+        - {name: vip, in: query, description: "As for `/v1/tasks`.", schema: {type: string}}
+        - {name: node, in: query, description: "As for `/v1/tasks`.", schema: {type: string}}
+        - {name: app, in: query, description: "As for `/v1/tasks`.", schema: {type: string}}
+        - {name: id, in: query, description: "As for `/v1/tasks`.", schema: {type: string}}
+      responses:
+        "200":
+          description: One group for each TCP port of each running or stopping task that matches all filters.
+          headers:
+            Muster-Start: {$ref: "#/components/headers/Muster-Start"}
+            Muster-Age: {$ref: "#/components/headers/Muster-Age"}
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  required: [targets, labels]
+                  properties:
+                    targets:
+                      type: array
+                      items: {type: string}
+                      description: The port's first endpoint, IPv4 if there is one.
+                    labels:
+                      type: object
+                      additionalProperties: {type: string}
+                      description: "`__meta_muster_` plus `app`, `task`, `framework`, `port_name`, `agent`, `zone` and `health`."
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/ProtocolError"}
+
   /v1/apps:
     get:
       operationId: listApps
@@ -1606,6 +1645,9 @@ components:
         last_resort:
           description: True if the backend receives connections although it fails, because the other backends fail too.
           type: boolean
+        source:
+          description: The DNS name from which a `[[vip]]` entry has this backend. Omitted for tasks and literal addresses.
+          type: string
         host_endpoint:
           description: The published port that the task declares. Present only if this node sends clients directly to the container behind it.
           type: string
@@ -1702,6 +1744,9 @@ components:
               weight:
                 description: Weight; with 0, the backend receives no new connections.
                 type: integer
+              source:
+                description: The DNS name from which a `[[vip]]` entry has this backend.
+                type: string
               ejected:
                 description: True if outlier detection has ejected the backend.
                 type: boolean
@@ -1895,6 +1940,9 @@ components:
         probe:
           description: "`accepts connections`, `refuses connections` or `does not respond`; empty if the backend was not probed."
           type: string
+        source:
+          description: The DNS name from which a `[[vip]]` entry has this backend. Omitted for tasks and literal addresses.
+          type: string
         probe_passed:
           description: True if the probe found no fault. Omitted if the backend was not probed.
           type: boolean
@@ -1910,6 +1958,9 @@ components:
       type: object
       required: [vip, protocol, address, quarantined, planned, policy, backends, label, apps, has_group, usable, total, status]
       properties:
+        has_entry:
+          description: Present, and true, if a `[[vip]]` entry declares backends.
+          type: boolean
         vip:
           description: DNS name and port, or address and port for a VIP without a name.
           type: string

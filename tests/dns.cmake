@@ -3,7 +3,7 @@ muster_test(dns_core_test LABEL unit PARSERS
     unit/dns/forwarder_edns_test.cpp unit/dns/forwarder_order_test.cpp unit/dns/forwarder_test.cpp unit/dns/forwarder_upstreams_test.cpp unit/dns/guard_test.cpp unit/dns/listing_test.cpp unit/dns/mesos_dns_api_test.cpp
     unit/dns/mesos_names_test.cpp unit/dns/name_test.cpp unit/dns/names_file_test.cpp unit/dns/settings_test.cpp unit/dns/transfer_test.cpp
     unit/dns/upstream_stream_test.cpp unit/dns/zone_changes_test.cpp unit/dns/last_resort_test.cpp unit/dns/resolv_conf_test.cpp
-    unit/dns/cache_answers_test.cpp unit/dns/forwarder_tcp_test.cpp unit/dns/forwarder_zones_test.cpp
+    unit/dns/cache_answers_test.cpp unit/dns/forwarder_tcp_test.cpp unit/dns/forwarder_zones_test.cpp unit/dns/lookup_response_test.cpp
   DEPENDS muster::dns::core)
 target_include_directories(dns_core_test PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/unit/dns)
 muster_test(dns_io_test LABEL unit THREADS
@@ -16,7 +16,7 @@ add_executable(dns_answer_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/dns
 target_link_libraries(dns_answer_bench PRIVATE muster::dns::core muster_options)
 
 foreach(target dns_name_fuzz dns_message_fuzz dns_answer_fuzz dns_reply_fuzz dns_server_fuzz
-    dns_stream_fuzz)
+    dns_stream_fuzz dns_lookup_fuzz)
   muster_fuzzer(${target} muster::dns::core)
 endforeach()
 

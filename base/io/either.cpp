@@ -15,16 +15,27 @@
 
 namespace muster {
 namespace asio = boost::asio;
+namespace {
 
-asio::awaitable<void> either(asio::awaitable<void> one, asio::awaitable<void> other) {
+template <class Condition>
+asio::awaitable<void> run_pair(asio::awaitable<void> one, asio::awaitable<void> other) {
   const auto executor = co_await asio::this_coro::executor;
-  auto [order, first, second] =
-      co_await asio::experimental::make_parallel_group(
-          asio::co_spawn(executor, std::move(one), asio::deferred),
-          asio::co_spawn(executor, std::move(other), asio::deferred))
-          .async_wait(asio::experimental::wait_for_one{}, asio::use_awaitable);
+  auto [order, first, second] = co_await asio::experimental::make_parallel_group(
+                                    asio::co_spawn(executor, std::move(one), asio::deferred),
+                                    asio::co_spawn(executor, std::move(other), asio::deferred))
+                                    .async_wait(Condition{}, asio::use_awaitable);
   if (is_unexpected(first)) std::rethrow_exception(first);
   if (is_unexpected(second)) std::rethrow_exception(second);
+}
+
+}  // namespace
+
+asio::awaitable<void> either(asio::awaitable<void> one, asio::awaitable<void> other) {
+  return run_pair<asio::experimental::wait_for_one>(std::move(one), std::move(other));
+}
+
+asio::awaitable<void> both(asio::awaitable<void> one, asio::awaitable<void> other) {
+  return run_pair<asio::experimental::wait_for_all>(std::move(one), std::move(other));
 }
 
 asio::awaitable<void> sleep_for(Duration time) {

@@ -10,6 +10,10 @@ namespace muster {
 boost::asio::awaitable<void> either(boost::asio::awaitable<void> one,
                                     boost::asio::awaitable<void> other);
 
+/// Runs both concurrently, and waits for both.
+boost::asio::awaitable<void> both(boost::asio::awaitable<void> one,
+                                  boost::asio::awaitable<void> other);
+
 boost::asio::awaitable<void> sleep_for(Duration time);
 
 /// Ends the caller, as cancellation does everywhere, if it has been cancelled. For where a wait has

@@ -1,6 +1,9 @@
 #include "base/io/host_cache.hpp"
 
 #include <algorithm>
+#include <cstdint>
+#include <memory>
+#include <ratio>
 
 #include <boost/asio/this_coro.hpp>
 
@@ -10,14 +13,43 @@ namespace muster {
 namespace {
 
 constexpr Duration kLookupTimeout{5'000};  // allows one retransmission
+/// Lookups are due at multiples of this, which batches them, and lets the entry in a caching
+/// resolver expire first.
+using LookupTick = std::chrono::duration<std::int64_t, std::ratio<1, 4>>;
+
+boost::asio::awaitable<LookupResult> look_up_host(std::shared_ptr<Resolver> resolver,
+                                                  std::string host, Duration timeout) {
+  const auto answer = co_await resolver->resolve_with_ttl(std::move(host), timeout);
+  if (!answer) co_return LookupResult{.error = answer.error().message()};
+  LookupResult result{.ttl = answer->ttl};
+  for (const IpAddress& address : answer->addresses) result.addresses.push_back({address});
+  co_return result;
+}
+
+/// Returns the time until the next lookup. `entry` does not have the result yet.
+std::chrono::seconds lookup_delay(const HostCache::Entry& entry, const LookupResult& result) {
+  constexpr std::chrono::seconds kSecond{1};
+  if (result.ttl >= kSecond) return std::min(result.ttl, HostCache::kMaxTtl);
+  if (entry.ttl < kSecond) return HostCache::kRetry;
+  // Many caches report a TTL of 0 during the last second of a record.
+  return result.addresses.empty() ? std::min(entry.ttl, HostCache::kRetry) : kSecond;
+}
 
 }  // namespace
 
 HostCache::HostCache(const boost::asio::any_io_executor& executor, std::function<void()> on_change,
-                     Resolver::Options options)
-    : resolver_{std::in_place, executor, std::move(options)},
+                     Lookup lookup)
+    : lookup_{std::move(lookup)},
       on_change_{std::move(on_change)},
       timer_{executor, TimePoint::max()} {}
+
+HostCache::HostCache(const boost::asio::any_io_executor& executor, std::function<void()> on_change,
+                     Resolver::Options options)
+    : HostCache{executor, std::move(on_change),
+                Lookup{[resolver = std::make_shared<Resolver>(executor, std::move(options))](
+                           std::string host, const HostAddresses&, Duration timeout) {
+                  return look_up_host(resolver, std::move(host), timeout);
+                }}} {}
 
 void HostCache::set_hosts(const std::set<std::string>& hosts) {
   std::erase_if(entries_, [&hosts](const auto& entry) { return !hosts.contains(entry.first); });
@@ -31,10 +63,11 @@ void HostCache::set_hosts(const std::set<std::string>& hosts) {
   set_timer();
 }
 
-void HostCache::seed(const std::string& host, const IpAddress& address) {
+void HostCache::seed(const std::string& host, const HostAddress& address, bool has_no_records) {
   const auto found = entries_.find(host);
   if (found == entries_.end() || found->second.attempted) return;
-  std::vector<IpAddress>& addresses = found->second.addresses;
+  found->second.has_no_records = has_no_records;
+  HostAddresses& addresses = found->second.addresses;
   const auto place = std::ranges::lower_bound(addresses, address);
   if (place == addresses.end() || *place != address) addresses.insert(place, address);
 }
@@ -55,30 +88,29 @@ boost::asio::awaitable<void> HostCache::run_worker() {
 }
 
 boost::asio::awaitable<void> HostCache::refresh(std::string host, Duration timeout) {
-  if (is_stopped()) co_return;
-  auto answer = co_await resolver_->resolve_with_ttl(host, timeout);
-  if (!is_stopped()) store(host, std::move(answer));
+  if (is_stopped_) co_return;
+  LookupResult result = co_await lookup_(host, at(host).addresses, timeout);
+  if (!is_stopped_) store(host, std::move(result));
 }
 
-void HostCache::store(const std::string& host, Result<Resolver::Answer> answer) {
+void HostCache::store(const std::string& host, LookupResult result) {
   const auto found = entries_.find(host);
   if (found == entries_.end()) return;  // A reload removed the name during the lookup.
   Entry& entry = found->second;
-  std::string error = answer ? std::string{} : answer.error().message();
-  bool changed = !entry.attempted || error != entry.error;
-  entry.attempted = true;
-  entry.error = std::move(error);
-  std::chrono::seconds wait = kRetry;
-  if (answer) {
-    std::ranges::sort(answer->addresses);
-    changed = changed || answer->addresses != entry.addresses;
-    entry.addresses = std::move(answer->addresses);
-    if (answer->ttl.count() > 0) wait = std::min(answer->ttl, kMaxTtl);
-  }
   queue_.erase({entry.due, host});
-  // Rounding up batches the lookups, and lets the entry in a caching resolver expire first.
-  entry.due = std::chrono::ceil<std::chrono::seconds>(Clock::now() + wait);
+  entry.due = std::chrono::ceil<LookupTick>(Clock::now() + lookup_delay(entry, result));
   queue_.emplace(entry.due, host);
+  bool changed = !std::exchange(entry.attempted, true) || result.error != entry.error;
+  entry.error = std::move(result.error);
+  if (result.has_no_records) entry.has_no_records = true;
+  if (!result.addresses.empty()) {
+    std::ranges::sort(result.addresses);
+    changed = changed || result.addresses != entry.addresses || result.omitted != entry.omitted;
+    entry.addresses = std::move(result.addresses);
+    entry.has_no_records = false;
+    entry.omitted = result.omitted;
+    entry.ttl = result.ttl;
+  }
   if (changed) on_change_();
 }
 

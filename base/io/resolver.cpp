@@ -5,6 +5,7 @@
 #include <limits>
 #include <map>
 #include <netinet/in.h>
+#include <span>
 #include <utility>
 
 #include <ares.h>
@@ -24,6 +25,8 @@ namespace {
 
 constexpr int kQueryTimeoutMs = 2000;  // doubles with each of the tries; the caller's limit rules
 constexpr int kTries = 3;
+constexpr int kEdnsBytes = 1232;  // fits every path MTU
+constexpr int kInternetClass = 1;
 // Both families come in one answer, which lasts until a server has given up on either.
 constexpr Duration kBothFamilies{500};
 
@@ -32,6 +35,9 @@ struct Pending {
   bool done = false;
   Result<Resolver::Answer> result{ErrorCode{asio::error::operation_aborted}};
   asio::steady_timer* waiter = nullptr;  // null once the coroutine has left
+  // Only for query():
+  int status = ARES_SUCCESS;
+  std::vector<std::byte> response;
 };
 
 /// What c-ares hands back with an answer.
@@ -95,6 +101,17 @@ void on_answer(void* context, int status, int /*timeouts*/, ares_addrinfo* answe
   if (pending.waiter != nullptr) pending.waiter->cancel();
 }
 
+void on_response(void* context, int status, int /*timeouts*/, unsigned char* bytes, int size) {
+  const std::unique_ptr<Question> question{static_cast<Question*>(context)};
+  Pending& pending = *question->pending;
+  pending.done = true;
+  pending.status = status;
+  if (status == ARES_SUCCESS) {
+    pending.response.assign_range(std::as_bytes(std::span{bytes, static_cast<std::size_t>(size)}));
+  }
+  if (pending.waiter != nullptr) pending.waiter->cancel();
+}
+
 }  // namespace
 
 /// Watches c-ares' sockets and its timer.
@@ -111,10 +128,7 @@ class Resolver::Impl {
 
   ErrorCode start(const std::string& host, const std::shared_ptr<Pending>& pending,
                   int family = AF_UNSPEC) {
-    if (waiting_ >= kMaxPending) return asio::error::no_buffer_space;
-    // /etc/resolv.conf may have changed since; reading it again costs microseconds.
-    if (waiting_ == 0 && options_.servers.empty()) close();
-    if (channel_ == nullptr && !open()) return asio::error::host_not_found_try_again;
+    if (const ErrorCode refused = prepare()) return refused;
     ares_addrinfo_hints hints{};
     hints.ai_family = family;
     hints.ai_flags = ARES_AI_NOSORT;
@@ -125,12 +139,42 @@ class Resolver::Impl {
     return {};
   }
 
-  /// Abandons the queries that no caller awaits. Their retries would delay a shutdown by 14 s.
-  void stop_waiting() {
-    if (--waiting_ == 0) close();
+  ErrorCode prepare() {
+    if (waiting_ >= kMaxPending) return asio::error::no_buffer_space;
+    // /etc/resolv.conf may have changed since; reading it again costs microseconds.
+    if (waiting_ == 0 && options_.servers.empty() && !options_.hosts_file_only) close();
+    if (channel_ == nullptr && !open()) return asio::error::host_not_found_try_again;
+    return {};
   }
 
-  std::size_t waiting_ = 0;  // resolve() coroutines between start and answer
+  /// Call it after prepare().
+  void send_query(const std::string& name, int type, const std::shared_ptr<Pending>& pending) {
+    pending->done = false;
+    ares_search(channel_, name.c_str(), kInternetClass, type, &on_response,
+                new Question{pending, false});
+    arm_timer();
+  }
+
+  /// Lets the answer to `pending` cancel `timer`, and keeps the channel open meanwhile.
+  class Wait {
+   public:
+    Wait(Impl& impl, Pending& pending, asio::steady_timer& timer) : impl_{impl}, pending_{pending} {
+      pending.waiter = &timer;
+      ++impl.waiting_;
+    }
+    Wait(const Wait&) = delete;
+    Wait& operator=(const Wait&) = delete;
+    /// Abandons the queries that no caller awaits. Their retries would delay a shutdown by 14 s.
+    ~Wait() {
+      pending_.waiter = nullptr;
+      if (--impl_.waiting_ == 0) impl_.close();
+    }
+
+   private:
+    Impl& impl_;
+    Pending& pending_;
+  };
+
   const asio::any_io_executor& executor() const { return executor_; }
 
  private:
@@ -152,9 +196,14 @@ class Resolver::Impl {
       static_cast<Impl*>(self)->watch(fd, readable != 0, writable != 0);
     };
     options.sock_state_cb_data = this;
-    if (ares_init_options(&channel_, &options,
-                          ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | ARES_OPT_SOCK_STATE_CB) !=
-        ARES_SUCCESS) {
+    options.flags = ARES_FLAG_EDNS;
+    options.ednspsz = kEdnsBytes;
+    std::string files_only = "f";
+    options.lookups = files_only.data();
+    const int mask = ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | ARES_OPT_SOCK_STATE_CB |
+                     (options_.edns ? ARES_OPT_FLAGS | ARES_OPT_EDNSPSZ : 0) |
+                     (options_.hosts_file_only ? ARES_OPT_LOOKUPS : 0);
+    if (ares_init_options(&channel_, &options, mask) != ARES_SUCCESS) {
       channel_ = nullptr;
       return false;
     }
@@ -234,6 +283,7 @@ class Resolver::Impl {
   Options options_;
   asio::steady_timer timer_;
   ares_channel channel_ = nullptr;
+  std::size_t waiting_ = 0;  // coroutines between start and answer
   std::map<int, std::shared_ptr<Watch>> watches_;
   std::shared_ptr<int> alive_ = std::make_shared<int>(0);
 };
@@ -263,16 +313,7 @@ asio::awaitable<Result<Resolver::Answer>> Resolver::resolve_with_ttl(std::string
   if (!pending->done) {
     const Duration at_first = std::min(limit, kBothFamilies);
     asio::steady_timer waiter{impl->executor(), at_first};
-    struct Leave {
-      Pending& pending;
-      Impl& impl;
-      ~Leave() {
-        pending.waiter = nullptr;
-        impl.stop_waiting();
-      }
-    } leave{*pending, *impl};
-    pending->waiter = &waiter;
-    ++impl->waiting_;
+    const Impl::Wait wait{*impl, *pending, waiter};
     co_await waiter.async_wait(asio::as_tuple(asio::use_awaitable));
     if (!pending->done && limit > at_first) {
       // On some ways questions for AAAA are dropped: then the other family's addresses do.
@@ -288,6 +329,25 @@ asio::awaitable<Result<Resolver::Answer>> Resolver::resolve_with_ttl(std::string
     co_await yield_to_others(impl->executor());
   }
   co_return std::move(pending->result);
+}
+
+asio::awaitable<Result<std::vector<std::byte>>> Resolver::query(std::string name,
+                                                                std::uint16_t type,
+                                                                Duration limit) {
+  const std::shared_ptr<Impl> impl = impl_;
+  if (const ErrorCode refused = impl->prepare()) co_return refused;
+  const auto pending = std::make_shared<Pending>();
+  asio::steady_timer waiter{impl->executor(), limit};
+  const Impl::Wait wait{*impl, *pending, waiter};
+  // After a FORMERR, c-ares 1.18 stops using EDNS, but repeats only the first query that got one.
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    impl->send_query(name, type, pending);
+    if (!pending->done) co_await waiter.async_wait(asio::as_tuple(asio::use_awaitable));
+    if (!pending->done) co_return ErrorCode{asio::error::timed_out};
+    if (pending->status != ARES_EFORMERR) break;
+  }
+  if (pending->status != ARES_SUCCESS) co_return error_of(pending->status);
+  co_return std::move(pending->response);
 }
 
 }  // namespace muster

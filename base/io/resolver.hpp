@@ -1,6 +1,8 @@
 #pragma once
 
 #include <chrono>
+#include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <vector>
@@ -27,7 +29,10 @@ class Resolver {
   static constexpr std::size_t kMaxPending = 1024;
 
   struct Options {
-    std::vector<Endpoint> servers;  // none: those of /etc/resolv.conf
+    std::vector<Endpoint> servers = {};  // none: those of /etc/resolv.conf
+    /// Offers EDNS. Without it, Consul returns three random records and does not set TC.
+    bool edns = false;
+    bool hosts_file_only = false;
   };
 
   explicit Resolver(boost::asio::any_io_executor executor);
@@ -49,6 +54,11 @@ class Resolver {
   };
   /// Like resolve(), but also returns the TTL.
   boost::asio::awaitable<Result<Answer>> resolve_with_ttl(std::string host, Duration limit);
+
+  /// Sends one DNS query, and returns a response that has answer records. A name without a final
+  /// dot is tried with the search domains. The errors are those of resolve().
+  boost::asio::awaitable<Result<std::vector<std::byte>>> query(std::string name, std::uint16_t type,
+                                                               Duration limit);
 
  private:
   class Impl;

@@ -45,7 +45,8 @@ std::string show_vip_report(const api::VipReport& vip) {
   for (const api::BackendState& row : vip.backends) {
     const bool known = !row.endpoint.empty();
     rows.push_back({"  " + (known ? row.endpoint : "-"), describe_backend_state(row),
-                    known ? std::to_string(row.connections) : "", row.why, row.task});
+                    known ? std::to_string(row.connections) : "", row.why,
+                    row.source.has_value() ? *row.source : row.task});
   }
   add_load_columns(vip, rows);
   const std::string summary = vip.status.is_ok()

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <functional>
+#include <map>
 #include <optional>
 #include <random>
 #include <set>
@@ -248,6 +249,23 @@ int trace_app(const Target& target, const TraceOptions& options, const api::App&
   return steps.finish();
 }
 
+void report_declarations(const api::VipReport& vip, TraceReport& steps) {
+  api::Strings owners;
+  if (!vip.apps.empty()) owners.push_back(some_of(vip.apps, 3));
+  if (vip.has_entry.has_value() || owners.empty()) owners.emplace_back("[[vip]]");
+  steps.add(Verdict::good, "label", vip.label + " is declared by " + join(owners, " and by "));
+  std::map<std::string, std::vector<const BackendState*>> by_source;
+  for (const BackendState& row : vip.backends) {
+    if (row.source.has_value()) by_source[*row.source].push_back(&row);
+  }
+  for (const auto& [source, rows] : by_source) {
+    const bool has_records = rows.front()->reason != "no_records";
+    steps.add(has_records ? Verdict::good : Verdict::warning, "source",
+              source + (has_records ? " has " : " has no records, and last had ") +
+                  plural(rows.size(), "backend"));
+  }
+}
+
 int trace_vips(const Target& target, const TraceOptions& options, const api::Vips& vips,
                ContainerTracer& ways) {
   std::set<std::string> labels;  // one VIP may have an address of each family, and a former one
@@ -262,9 +280,7 @@ int trace_vips(const Target& target, const TraceOptions& options, const api::Vip
   const auto reports = fetch_reports(target, vips, true);
   if (!reports) return complain(target, reports.error());
   for (const api::VipReport& vip : *reports) {
-    steps.add(
-        Verdict::good, "label",
-        vip.label + " is declared by " + (vip.apps.empty() ? "[[vip]]" : some_of(vip.apps, 3)));
+    report_declarations(vip, steps);
     steps.add_diagnosis(
         "vip", vip.address, vip.status,
         describe_usable(vip.usable, vip.total, "backend") + (vip.planned ? " (planned only)" : ""));

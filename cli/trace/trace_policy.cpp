@@ -27,11 +27,12 @@ struct PolicyDestination {
 
 PolicyDestination backends_of(const api::Vip& vip) {
   PolicyDestination destination{vip.protocol, {}, vip.address};
-  // Only the container's own node bypasses the host port that a static VIP lists.
+  // Only the container's own node bypasses the host port that a [[vip]] entry lists.
   const bool is_static = label_of(vip).contains('.' + std::string{kExternal} + ':');
   for (const api::Backend& backend : vip.backend) {
     const std::string& host_port = *backend.host_endpoint;
-    destination.endpoints.push_back(is_static && !host_port.empty() ? host_port : backend.endpoint);
+    const bool is_listed = is_static || backend.source.has_value();
+    destination.endpoints.push_back(is_listed && !host_port.empty() ? host_port : backend.endpoint);
   }
   return destination;
 }

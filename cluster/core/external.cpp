@@ -12,6 +12,8 @@ namespace muster::cluster {
 namespace {
 
 const StaticBackends kNoBackends;
+/// The label that has Declaration::hash in a node's records. The published tasks do not have it.
+const std::string kHashLabel = "VIP_ENTRY_HASH";
 
 const StaticBackends& backends_in(const std::map<VipLabel, StaticBackends>& vips,
                                   const VipLabel& vip) {
@@ -40,7 +42,21 @@ std::optional<StaticBackendKey> backend_key_of(const RecordWrite& write) {
   return task ? parse_static_task_key(*task) : std::nullopt;
 }
 
+/// Removes the hash from the labels, and returns it.
+std::string extract_hash(Shared<Labels>& labels) {
+  Labels rest = *labels;
+  auto hash = rest.extract(kHashLabel);
+  labels = rest.empty() ? Shared<Labels>{} : Shared{std::move(rest)};
+  return hash ? std::move(hash.mapped()) : std::string{};
+}
+
 }  // namespace
+
+const External::Declaration& External::Declarer::declaration_of(const VipLabel& vip) const {
+  static const Declaration none;
+  const auto found = vips.find(vip);
+  return found == vips.end() ? none : found->second;
+}
 
 bool has_external(const Table& view) {
   return view.agents().contains(static_agent().id);
@@ -61,7 +77,7 @@ void External::set_self(const NodeId& self, bool may_write) {
   if (may_write) {
     // The shard is needed even without declarations, to withdraw those of an earlier run.
     own_out_.take.push_back(own_shard());
-    for (const auto& [vip, backends] : own.vips) write_changes(vip, {}, backends);
+    for (const auto& [vip, declaration] : own.vips) write_changes(vip, {}, declaration);
   } else {
     own.vips.clear();
   }
@@ -70,31 +86,39 @@ void External::set_self(const NodeId& self, bool may_write) {
 
 void External::declare(const std::vector<ExternalVip>& declared) {
   if (!may_write_) return;
-  std::map<VipLabel, StaticBackends> next;
+  std::map<VipLabel, Declaration> next;
   for (const ExternalVip& entry : declared) {
     VipLabel vip = entry.vip;
     vip.policy = {};
-    StaticBackends backends = static_backends(entry);
-    if (!backends.empty()) next.emplace(std::move(vip), std::move(backends));
+    Declaration declaration{static_backends(entry), entry_hash(entry)};
+    if (!declaration.backends.empty()) next.emplace(std::move(vip), std::move(declaration));
   }
-  auto& own = nodes_.at(self_).vips;
-  for (const auto& [vip, backends] : next) write_changes(vip, backends_in(own, vip), backends);
-  for (const auto& [vip, backends] : own) {
+  Declarer& own = nodes_.at(self_);
+  for (const auto& [vip, after] : next) write_changes(vip, own.declaration_of(vip), after);
+  for (const auto& [vip, before] : own.vips) {
     if (next.contains(vip)) continue;
-    write_changes(vip, backends, {});
+    write_changes(vip, before, {});
     note_withdrawal(vip);
   }
-  own = std::move(next);
+  own.vips = std::move(next);
 }
 
-void External::write_changes(const VipLabel& vip, const StaticBackends& before,
-                             const StaticBackends& after) {
+void External::write_changes(const VipLabel& vip, const Declaration& before,
+                             const Declaration& after) {
   Observation changes;
-  if (!append_changes(vip, before, after, changes)) return;
+  append_changes(vip, before.backends, after.backends, changes);
+  if (before.hash != after.hash) {  // every record has it
+    changes.tasks.clear();
+    append_changes(vip, {}, after.backends, changes);
+  }
+  if (changes.tasks.empty() && changes.tasks_gone.empty()) return;
   changed_.insert(vip);
   if (self_.empty()) return;
   const ShardId shard = own_shard();
-  for (const Task& task : changes.tasks) {
+  for (Task& task : changes.tasks) {
+    Labels labels = *task.edge_labels;
+    labels.emplace(kHashLabel, after.hash);
+    task.edge_labels = Shared{std::move(labels)};
     auto value = encode(task);
     if (value) own_out_.writes.push_back({shard, record_key(key_of(task)), std::move(*value)});
   }
@@ -113,7 +137,7 @@ void External::report_addresses(std::set<IpAddress> addresses) {
 void External::withdraw_if_stale(const RecordWrite& write) {
   if (!write.value || !may_write_ || node_addresses_.is_own(write.key)) return;
   if (const auto key = backend_key_of(write)) {
-    if (backends_in(nodes_.at(self_).vips, key->vip).contains(key->endpoint)) return;
+    if (nodes_.at(self_).declaration_of(key->vip).backends.contains(key->endpoint)) return;
     note_withdrawal(key->vip);
   }
   own_out_.writes.push_back({write.shard, write.key, std::nullopt});
@@ -159,10 +183,15 @@ void External::receive_backend(const RecordWrite& write) {
   auto& vips = nodes_.at(id).vips;
   changed_.insert(key->vip);
   if (backend) {
-    vips[key->vip].insert_or_assign(key->endpoint, std::move(*backend));
+    auto& [backends, hash] = vips[key->vip];
+    hash = extract_hash(backend->labels);
+    if (!backends.empty() && backends.begin()->second.labels == backend->labels) {
+      backend->labels = backends.begin()->second.labels;  // shares the memory
+    }
+    backends.insert_or_assign(key->endpoint, std::move(*backend));
   } else if (const auto known = vips.find(key->vip); known != vips.end()) {
-    known->second.erase(key->endpoint);
-    if (!known->second.empty()) return;
+    known->second.backends.erase(key->endpoint);
+    if (!known->second.backends.empty()) return;
     vips.erase(known);
     note_withdrawal(key->vip);
   }
@@ -193,7 +222,7 @@ void External::set_members(std::span<const Member> members, TimePoint now) {
     if (id == self_) continue;
     const Presence next = presence_of(node, find_member(members, id), now);
     if (std::exchange(node.presence, next) == next) continue;
-    for (const auto& [vip, backends] : node.vips) changed_.insert(vip);
+    for (const auto& [vip, declaration] : node.vips) changed_.insert(vip);
   }
   has_members_ = true;
 }
@@ -208,19 +237,44 @@ void External::note(const ClusterDelta& delta) {
   }
 }
 
+/// Returns the nodes that have the entry from which these backends come. The backends alone do not
+/// show a source that one node could not resolve, so nodes with equal hashes have the same entry.
+std::set<const External::Declarer*> External::nodes_with_entry_of(
+    const VipLabel& vip, const StaticBackends& backends) const {
+  std::set<const Declarer*> found;
+  std::set<std::string_view> hashes;
+  for (const auto& [id, node] : nodes_) {
+    const Declaration& declared = node.declaration_of(vip);
+    if (declared.backends.empty() || !is_same_declaration(declared.backends, backends)) continue;
+    found.insert(&node);
+    if (!declared.hash.empty()) hashes.insert(declared.hash);
+  }
+  for (const auto& [id, node] : nodes_) {
+    if (hashes.contains(node.declaration_of(vip).hash)) found.insert(&node);
+  }
+  return found;
+}
+
 /// Returns the node whose declaration of `vip` applies, or null if there is none.
 const External::Declarers::value_type* External::select(const VipLabel& vip,
                                                         const StaticBackends& served) const {
   const Declarers::value_type* best = nullptr;
-  std::tuple<Presence, bool, bool> best_rank;
+  std::tuple<Presence, bool, int, bool> best_rank;
+  const auto by_content = [](const StaticBackends* a, const StaticBackends* b) { return *a < *b; };
+  std::map<const StaticBackends*, int, decltype(by_content)> votes;
+  for (const auto& [id, node] : nodes_) {
+    if (node.presence == Presence::alive) ++votes[&node.declaration_of(vip).backends];
+  }
+  const std::set<const Declarer*> with_served_entry = nodes_with_entry_of(vip, served);
   for (const auto& node : nodes_) {
-    const StaticBackends& declared = backends_in(node.second.vips, vip);
+    const StaticBackends& declared = node.second.declaration_of(vip).backends;
     const Presence presence = node.second.presence;
     if (declared.empty() || presence == Presence::forgotten) continue;
     const bool differs = declared != served;
     // An unknown node may have been gone for months, so it can keep a VIP but not create one.
     if (presence == Presence::unknown && differs) continue;
-    const std::tuple rank{presence, differs, differs && !is_same_declaration(declared, served)};
+    const std::tuple rank{presence, !with_served_entry.contains(&node.second), -votes[&declared],
+                          differs};
     if (best != nullptr && rank >= best_rank) continue;
     best = &node;
     best_rank = rank;
@@ -233,14 +287,16 @@ void External::update_dispute(const VipLabel& vip, const StaticBackends& served)
   const auto* const selected = select(vip, served);
   if (selected == nullptr) return;
   Dispute dispute{static_vip_text(vip), {}, selected->first};
+  const std::set<const Declarer*> agreeing =
+      nodes_with_entry_of(vip, selected->second.declaration_of(vip).backends);
   bool disputed = false;
   for (const auto& [id, node] : nodes_) {
-    const StaticBackends& declared = backends_in(node.vips, vip);
+    const StaticBackends& declared = node.declaration_of(vip).backends;
     if (declared.empty() || node.presence == Presence::forgotten) continue;
     const bool was_in_use = declared == served || declared == backends_in(*restored_, vip);
     if (node.presence == Presence::unknown && !was_in_use) continue;
     dispute.nodes.push_back(id);
-    disputed = disputed || !is_same_declaration(declared, selected->second.vips.at(vip));
+    disputed = disputed || !agreeing.contains(&node);
   }
   if (disputed) disputes_.emplace(vip, std::move(dispute));
 }
@@ -278,19 +334,27 @@ Observation External::difference(const Table& view, TimePoint now) {
     const auto* const selected = select(vip, served);
     if (selected == nullptr && !settled_ && !withdrawn_.contains(vip)) return true;
     const StaticBackends& wanted =
-        selected == nullptr ? kNoBackends : selected->second.vips.at(vip);
+        selected == nullptr ? kNoBackends : selected->second.declaration_of(vip).backends;
     return !append_changes(vip, served, wanted, out);
   });
-  const bool has_agent = has_external(view);
-  const bool has_framework = view.frameworks().contains(static_framework().id);
-  if (out.tasks.empty() && !has_static_backends(view)) {
-    if (has_agent) out.agents_gone = {static_agent().id};
-    if (has_framework) out.frameworks_gone = {static_framework().id};
-  } else if (!out.tasks.empty() || !has_agent || !has_framework) {
-    out.agents = {static_agent()};
-    out.frameworks = {static_framework()};
-  }
+  append_owner_changes(view, out);
   return out;
+}
+
+/// Adds the frameworks and the agent that the tasks need, and removes those without tasks.
+void External::append_owner_changes(const Table& view, Observation& out) {
+  bool needs_agent = false;
+  for (const Origin origin : kEntryOrigins) {
+    Framework framework = static_framework(origin);
+    const bool is_known = view.frameworks().contains(framework.id);
+    const bool gains_tasks = std::ranges::contains(out.tasks, framework.id, &Task::framework_id);
+    const bool is_needed = gains_tasks || has_tasks_of(view, framework.id);
+    needs_agent = needs_agent || is_needed;
+    if (is_known && !is_needed) out.frameworks_gone.push_back(framework.id);
+    if (gains_tasks || (is_needed && !is_known)) out.frameworks.push_back(std::move(framework));
+  }
+  if (!needs_agent && has_external(view)) out.agents_gone = {static_agent().id};
+  if (needs_agent && (!out.tasks.empty() || !has_external(view))) out.agents = {static_agent()};
 }
 
 void External::add_to(Observation& snapshot, const Table& view, TimePoint now) {

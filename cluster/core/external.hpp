@@ -6,9 +6,10 @@
 // selects one declaration per VIP and publishes its backends as tasks (static_backends.hpp). While
 // no publisher works, each node applies the same selection to its own view.
 //
-// Living nodes outvote nodes that are down. Among equals, the declaration that is in use stays in
-// use, and otherwise the lowest node ID wins. The declaration of a node that is down lasts until
-// gossip forgets that node.
+// Living nodes outvote nodes that are down. The entry that is in use stays in use while one of them
+// has it. If their names resolve differently, the most common result wins, then the one in use, and
+// then that of the lowest node ID. The declaration of a node that is down lasts until gossip
+// forgets that node.
 
 #include <chrono>
 #include <cstdint>
@@ -91,22 +92,29 @@ class External {
  private:
   /// In order of precedence. An unknown node has not been a member since this daemon started.
   enum class Presence : std::uint8_t { alive, down, unknown, forgotten };
+  struct Declaration {
+    StaticBackends backends = {};  // never empty in Declarer::vips
+    std::string hash = {};         // entry_hash(), if the node's records have it
+  };
   struct Declarer {
     Presence presence = Presence::alive;
     std::optional<TimePoint> stopped_at = {};
-    std::map<VipLabel, StaticBackends> vips = {};
+    std::map<VipLabel, Declaration> vips = {};
+
+    const Declaration& declaration_of(const VipLabel& vip) const;
   };
   using Declarers = std::map<std::string, Declarer>;
 
   ShardId own_shard() const { return {ShardKind::external, AgentId{self_}}; }
-  void write_changes(const VipLabel& vip, const StaticBackends& before,
-                     const StaticBackends& after);
+  void write_changes(const VipLabel& vip, const Declaration& before, const Declaration& after);
   void withdraw_if_stale(const RecordWrite&);
   void receive_backend(const RecordWrite&);
   void note_withdrawal(const VipLabel&);
   Presence presence_of(Declarer&, const Member* member, TimePoint now) const;
+  std::set<const Declarer*> nodes_with_entry_of(const VipLabel&, const StaticBackends&) const;
   const Declarers::value_type* select(const VipLabel&, const StaticBackends& served) const;
   void update_dispute(const VipLabel&, const StaticBackends& served);
+  static void append_owner_changes(const Table& view, Observation& out);
 
   std::string self_;
   bool may_write_ = true;

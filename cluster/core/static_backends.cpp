@@ -6,14 +6,15 @@
 #include <utility>
 
 #include "base/fields.hpp"
-#include "base/task_origin.hpp"
+#include "base/hash.hpp"
 
 namespace muster::cluster {
 namespace {
 
-const FrameworkId& static_framework_id() {
-  static const FrameworkId id{std::string{kStaticVipFrameworkId}};
-  return id;
+const FrameworkId& framework_id_of(Origin origin) {
+  static const FrameworkId of_static{std::string{kStaticVipFrameworkId}};
+  static const FrameworkId of_joined{std::string{kJoinedVipFrameworkId}};
+  return origin == Origin::static_vip ? of_static : of_joined;
 }
 
 /// Returns "db.external:5432-tcp-", the common prefix of the task IDs of a VIP.
@@ -22,10 +23,14 @@ std::string static_id_prefix(const VipLabel& vip) {
 }
 
 auto configured_backends(const StaticBackends& backends) {
-  std::set<std::tuple<std::string_view, std::optional<IpAddress>, Port, VipPolicy>> configured;
+  std::set<std::tuple<std::string_view, std::optional<IpAddress>, std::optional<Port>, VipPolicy,
+                      Shared<Labels>>>
+      configured;
   for (const auto& [endpoint, backend] : backends) {
-    const auto address = backend.host.empty() ? std::optional{endpoint.address} : std::nullopt;
-    configured.emplace(backend.host, address, endpoint.port, backend.policy);
+    const auto address = backend.source.empty() ? std::optional{endpoint.address} : std::nullopt;
+    const auto port =
+        backend.source.starts_with(kSrvPrefix) ? std::nullopt : std::optional{endpoint.port};
+    configured.emplace(backend.source, address, port, backend.policy, backend.labels);
   }
   return configured;
 }
@@ -36,8 +41,8 @@ Agent static_agent() {
   return {AgentId{std::string{kExternalAgentId}}, std::string{kExternal}, {}, {}};
 }
 
-Framework static_framework() {
-  return {static_framework_id(), std::string{kExternal}, {}, {}};
+Framework static_framework(Origin origin) {
+  return {framework_id_of(origin), std::string{kExternal}, {}, {}};
 }
 
 std::string static_vip_text(const VipLabel& vip) {
@@ -45,19 +50,18 @@ std::string static_vip_text(const VipLabel& vip) {
 }
 
 TaskKey static_task_key(const StaticBackendKey& key) {
-  return {static_framework_id(), TaskId{static_id_prefix(key.vip) + to_string(key.endpoint)}};
+  return {framework_id_of(entry_origin(key.vip)),
+          TaskId{static_id_prefix(key.vip) + to_string(key.endpoint)}};
 }
 
 std::optional<StaticBackendKey> parse_static_task_key(const TaskKey& key) {
-  if (key.framework != static_framework_id()) return std::nullopt;
+  if (is_from_mesos(key.framework)) return std::nullopt;
   std::string_view rest = key.task.str();
   const std::string_view name = take_field(rest, ':');
   const auto port = Port::parse(take_field(rest, '-'));
   const Protocol protocol = take_field(rest, '-') == "udp" ? Protocol::udp : Protocol::tcp;
   const auto endpoint = Endpoint::parse(rest);
-  const bool has_suffix =
-      name.size() > kExternal.size() + 1 && name.ends_with('.' + std::string{kExternal});
-  if (!has_suffix || !port || !endpoint) return std::nullopt;
+  if (name.empty() || name.starts_with('.') || !port || !endpoint) return std::nullopt;
   StaticBackendKey parsed{{VipName{std::string{name}}, *port, protocol}, *endpoint};
   if (static_task_key(parsed) != key) return std::nullopt;
   return parsed;
@@ -69,14 +73,16 @@ Task static_task(const StaticBackendKey& key, const StaticBackend& backend) {
   VipLabel vip = key.vip;
   vip.policy = backend.policy;
   Task task;
-  task.id = static_task_key(key).task;
-  task.framework_id = static_framework_id();
+  TaskKey task_key = static_task_key(key);
+  task.id = std::move(task_key.task);
+  task.framework_id = std::move(task_key.framework);
   task.agent_id = agent;
   task.framework_name = kExternal;
-  task.name = name.substr(0, name.size() - kExternal.size() - 1);
-  task.state = TaskState::running;
+  task.name = origin_of(task) == Origin::static_vip ? name.substr(0, name.rfind('.')) : name;
+  task.state = backend.is_last_resort ? TaskState::killing : TaskState::running;
+  task.edge_labels = backend.labels;
   task.addresses = {key.endpoint.address};
-  task.ports = {{.name = backend.host,
+  task.ports = {{.name = backend.source,
                  .protocol = std::string{to_string(vip.protocol)},
                  .number = key.endpoint.port,
                  .container_port = {},
@@ -92,17 +98,21 @@ std::optional<StaticBackend> parse_static_task(const StaticBackendKey& key, cons
   VipLabel vip = port.vips.front();
   const VipPolicy policy = std::exchange(vip.policy, {});
   if (vip != key.vip) return std::nullopt;
-  return StaticBackend{port.name, policy};
+  return StaticBackend{port.name, policy, task.state == TaskState::killing, task.edge_labels};
 }
 
 StaticBackends static_backends(const ExternalVip& declared) {
   StaticBackends backends;
   for (const Endpoint& endpoint : declared.backends) {
-    backends.emplace(endpoint, StaticBackend{{}, declared.vip.policy});
+    backends.emplace(endpoint, StaticBackend{{}, declared.vip.policy, false, declared.labels});
   }
-  for (const auto& [host, port, addresses] : declared.hosts) {
-    for (const IpAddress& address : addresses) {
-      backends.emplace(Endpoint{address, port}, StaticBackend{host, declared.vip.policy});
+  for (const BackendSource& source : declared.sources) {
+    const StaticBackend backend{source.name, declared.vip.policy, source.has_no_records,
+                                declared.labels};
+    for (const Endpoint& endpoint : source.endpoints) {
+      // An address can move from a name that is now empty to another name.
+      StaticBackend& known = backends.try_emplace(endpoint, backend).first->second;
+      if (known.is_last_resort && !backend.is_last_resort) known = backend;
     }
   }
   return backends;
@@ -112,11 +122,31 @@ bool is_same_declaration(const StaticBackends& a, const StaticBackends& b) {
   return a == b || configured_backends(a) == configured_backends(b);
 }
 
+std::string entry_hash(const ExternalVip& declared) {
+  const VipPolicy& policy = declared.vip.policy;
+  std::uint64_t hash = 0;
+  for (const std::uint32_t value :
+       {static_cast<std::uint32_t>(policy.spread), static_cast<std::uint32_t>(policy.locality),
+        policy.affinity_seconds, policy.eject ? 1U : 0U, policy.slow_start_seconds}) {
+    hash = muster::mix(hash, value);
+  }
+  for (const Endpoint& endpoint : declared.backends)
+    hash = muster::mix(hash, fnv1a64(to_string(endpoint)));
+  for (const BackendSource& source : declared.sources) {
+    hash = muster::mix(muster::mix(hash, fnv1a64(source.name)),
+                       source.port ? source.port->number() : 0U);
+  }
+  for (const auto& [name, value] : *declared.labels) {
+    hash = muster::mix(muster::mix(hash, fnv1a64(name)), fnv1a64(value));
+  }
+  return std::to_string(hash);
+}
+
 StaticBackends served_backends(const Table& view, const VipLabel& vip) {
   StaticBackends backends;
   const std::string prefix = static_id_prefix(vip);
   const auto& rows = view.rows();
-  for (auto row = rows.lower_bound({static_framework_id(), TaskId{prefix}});
+  for (auto row = rows.lower_bound({framework_id_of(entry_origin(vip)), TaskId{prefix}});
        row != rows.end() && row->first.task.str().starts_with(prefix); ++row) {
     const auto key = parse_static_task_key(row->first);
     auto backend = key ? parse_static_task(*key, row->second.value->task()) : std::nullopt;
@@ -128,16 +158,19 @@ StaticBackends served_backends(const Table& view, const VipLabel& vip) {
 std::set<VipLabel> served_static_vips(const Table& view) {
   std::set<VipLabel> vips;
   const auto& rows = view.rows();
-  for (auto row = rows.lower_bound({static_framework_id(), {}});
-       row != rows.end() && row->first.framework == static_framework_id(); ++row) {
-    if (const auto key = parse_static_task_key(row->first)) vips.insert(key->vip);
+  for (const Origin origin : kEntryOrigins) {
+    const FrameworkId& framework = framework_id_of(origin);
+    for (auto row = rows.lower_bound({framework, {}});
+         row != rows.end() && row->first.framework == framework; ++row) {
+      if (const auto key = parse_static_task_key(row->first)) vips.insert(key->vip);
+    }
   }
   return vips;
 }
 
-bool has_static_backends(const Table& view) {
-  const auto first = view.rows().lower_bound({static_framework_id(), {}});
-  return first != view.rows().end() && first->first.framework == static_framework_id();
+bool has_tasks_of(const Table& view, const FrameworkId& framework) {
+  const auto first = view.rows().lower_bound({framework, {}});
+  return first != view.rows().end() && first->first.framework == framework;
 }
 
 }  // namespace muster::cluster

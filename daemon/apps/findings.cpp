@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "base/task_origin.hpp"
 #include "base/text.hpp"
 
 namespace muster::daemon {
@@ -40,6 +41,8 @@ constexpr std::array<ReasonTraits, static_cast<std::size_t>(kLastReason) + 1> kR
      "Start the Mesos agent on that host, or restore its connection to the master"},
     {"unhealthy", ReasonGroup::task_fault, "the health check fails",
      "Read the task's log, and test its health check"},
+    {"no_records", ReasonGroup::task_fault, "the backend's DNS name has no records",
+     "Check the service's instances and their health checks; `muster vip` shows the name"},
     {"drained", ReasonGroup::task_fault, "an operator has drained the task",
      "Run `muster undrain TASK`"},
     {"vip_shadowed", ReasonGroup::task_fault,
@@ -168,7 +171,9 @@ Reason task_reason(const Task& task) noexcept {
   if (task.exclusion == Exclusion::drained) return Reason::drained;
   if (task.agent_unreachable) return Reason::agent_unreachable;
   if (task.host_down) return Reason::host_down;
-  if (task.state == TaskState::killing) return Reason::stopping;
+  if (task.state == TaskState::killing) {
+    return is_from_mesos(task) ? Reason::stopping : Reason::no_records;
+  }
   if (task.state != TaskState::running) return Reason::starting;
   const Health health = health_of(task);
   if (health == Health::pending) return Reason::health_pending;
@@ -177,7 +182,8 @@ Reason task_reason(const Task& task) noexcept {
 
 bool may_still_work(Reason reason) noexcept {
   return reason == Reason::agent_unreachable || reason == Reason::health_pending ||
-         reason == Reason::readiness_canceled || reason == Reason::stopping;
+         reason == Reason::readiness_canceled || reason == Reason::stopping ||
+         reason == Reason::no_records;
 }
 
 void InstanceTally::add(Reason reason, const std::string& name, bool may_serve) {

@@ -25,6 +25,7 @@ enum class Reason : std::uint8_t {
   connection_timeout,
   agent_unreachable,
   unhealthy,
+  no_records,
   drained,
   vip_shadowed,
   backend_rejected,

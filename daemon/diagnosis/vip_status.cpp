@@ -67,6 +67,7 @@ class BackendRows {
                              Reason reason) {
     api::BackendState row{std::move(endpoint), std::move(state), node_.condition_of(task)};
     row.task = task.id.str();
+    if (!source_of(task).empty()) row.source = std::string{source_of(task)};
     row.agent = join(to_strings(task.agent_addresses));
     return rows_.emplace_back(reason, std::move(row)).second;
   }
@@ -168,6 +169,7 @@ std::string NodeFindings::condition_of(const Task& task) const {
   if (reason == Reason::agent_unreachable) return "Mesos reports its agent as unreachable";
   if (reason == Reason::host_down) return "host down";
   if (reason == Reason::stopping) return "being killed";
+  if (reason == Reason::no_records) return "its name has no records";
   if (reason == Reason::starting) return std::string{to_string(task.state)};
   const auto check = check_results.find(key_of(task));
   if (check != check_results.end() && !check->second.empty()) return "running, " + check->second;
@@ -216,7 +218,11 @@ VipDiagnosis diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& ta
   }
   std::set<std::string> apps;
   for (const auto& task : tasks) {
-    if (is_from_mesos(*task)) apps.insert(app_id_of(*task));
+    if (is_from_mesos(*task)) {
+      apps.insert(app_id_of(*task));
+    } else {
+      report.has_entry = true;
+    }
     report.has_group = report.has_group || has_group_label(*task->edge_labels);
   }
   report.apps.assign(apps.begin(), apps.end());

@@ -101,9 +101,9 @@ void AddressGuard::reserve() const {
   lb::ReservedAddresses reserved;
   for (const config::Peer& peer : peers_) {
     const auto literal = IpAddress::parse(peer.host);
-    const auto addresses = literal ? std::vector{*literal} : hosts_.at(peer.host).addresses;
-    for (const IpAddress& address : addresses) {
-      reserved.hosts.emplace(address, "the address belongs to a server in " + peer.key);
+    const auto addresses = literal ? HostAddresses{{*literal}} : hosts_.at(peer.host).addresses;
+    for (const HostAddress& one : addresses) {
+      reserved.hosts.emplace(one.address, "the address belongs to a server in " + peer.key);
     }
   }
   for (const IpAddress& address : node_addresses_) {

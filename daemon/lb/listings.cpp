@@ -87,6 +87,7 @@ api::Vip describe_vip(const lb::Balancer::VipStatus& vip) {
                         .share = backend.share});
     if (backend.open_connections) backends.back().open_connections = *backend.open_connections;
     if (backend.host_endpoint) backends.back().host_endpoint = to_string(*backend.host_endpoint);
+    if (backend.source && !backend.source->empty()) backends.back().source = *backend.source;
   }
   api::Vip listed{.vip = name.empty()
                              ? endpoint

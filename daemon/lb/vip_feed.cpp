@@ -17,7 +17,7 @@ bool is_same(const lb::Balancer::VipStatus& a, const lb::Balancer::VipStatus& b)
     return x.endpoint == y.endpoint && x.weight == y.weight && x.rests == y.rests &&
            x.starts == y.starts && x.stands_by == y.stands_by && x.pending == y.pending &&
            x.host_down == y.host_down && x.last_resort == y.last_resort && x.fails == y.fails &&
-           x.refuses == y.refuses && x.host_endpoint == y.host_endpoint;
+           x.refuses == y.refuses && x.host_endpoint == y.host_endpoint && x.source == y.source;
   };
   return a.name == b.name && a.quarantined == b.quarantined && a.policy == b.policy &&
          a.affinity_seconds == b.affinity_seconds && a.canary_percent == b.canary_percent &&

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "base/task_identity.hpp"
+#include "base/task_origin.hpp"
 #include "base/text.hpp"
 #include "gossip/core/types.hpp"
 
@@ -19,7 +20,9 @@ constexpr std::int64_t kClockSkewSeconds = 2;
 std::string unready_reason(const Task& task) {
   if (task.exclusion != Exclusion::none) return "is " + std::string{to_string(task.exclusion)};
   if (task.host_down) return "is on an unreachable agent";
-  if (task.state == TaskState::killing) return "is being killed";
+  if (task.state == TaskState::killing) {
+    return is_from_mesos(task) ? "is being killed" : "has a DNS name without records";
+  }
   if (task.state != TaskState::running) return "is not running yet";
   const Health health = health_of(task);
   return health == Health::pending ? "is waiting for its first health check or its readiness check"

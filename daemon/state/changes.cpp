@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/task_identity.hpp"
+#include "base/task_origin.hpp"
 #include "base/utf8.hpp"
 
 namespace muster::daemon {
@@ -44,7 +45,9 @@ Weights weights_of(const Task* task) {
 }
 
 std::string why_drains(const Task& task) {
-  if (task.state == TaskState::killing) return "being killed";
+  if (task.state == TaskState::killing) {
+    return is_from_mesos(task) ? "being killed" : "its name has no records";
+  }
   if (task.exclusion == Exclusion::drained) return "requested with muster drain";
   return health_of(task) == Health::pending ? "waiting for its first health check" : "unhealthy";
 }

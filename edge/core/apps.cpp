@@ -6,6 +6,7 @@
 #include "base/app_name.hpp"
 #include "base/policy_labels.hpp"
 #include "base/task_identity.hpp"
+#include "base/task_origin.hpp"
 #include "edge/core/backends.hpp"
 #include "edge/core/domains.hpp"
 
@@ -110,7 +111,8 @@ bool has_same_routes(const AppRules& a, const AppRules& b, const PortMap& ports)
 
 }  // namespace
 
-Apps::Apps(Scope scope) : scope_{std::move(scope)} {
+Apps::Apps(Scope scope) : scope_{std::move(scope)}, entry_scope_{scope_} {
+  entry_scope_.domains.clear();
   routes_.set(domain_boundaries(scope_.domains));
 }
 
@@ -129,10 +131,11 @@ std::string Apps::unique_name(const Key& key, const Task& task) const {
 }
 
 /// Restores a task's labels if a publisher that predates the ingress omitted them. This is safe
-/// because task labels never change. A task that predates its app's labels gets an empty set.
+/// because the labels of a Mesos task never change. A task that predates its app's labels gets an
+/// empty set.
 std::shared_ptr<const Task> Apps::with_known_labels(const Change<Task>& change) const {
   const auto& [before, task] = change;
-  if (task == nullptr || task->edge_labels) return task;
+  if (task == nullptr || task->edge_labels || !is_from_mesos(*task)) return task;
   Shared<Labels> labels;
   if (const auto app = apps_.find(app_key_of(*task)); app != apps_.end()) {
     const auto known = app->second.tasks.find(key_of(*task));
@@ -371,7 +374,8 @@ void Apps::update_app(const Key& key, std::set<std::string>& stale) {
     apps_.erase(key);
     return;
   }
-  app.rules = app.versions.update(app.name, *app.source, app.tasks, scope_);
+  app.rules = app.versions.update(app.name, *app.source, app.tasks,
+                                  is_from_mesos(key.framework) ? scope_ : entry_scope_);
   index_protected_vips(key, app, stale);
   canary_access_.add(app.name, app.rules, stale);
   members_[app.rules.name].insert(key);

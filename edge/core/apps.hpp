@@ -168,6 +168,7 @@ class Apps {
   void put(const AppPort&, ServedPort);
 
   Scope scope_;
+  Scope entry_scope_;  // without reserved domains, because the operator writes [[vip]] entries too
   PolicyCheck is_denied_;
   ConnectFailures connect_failures_;
   std::map<Key, App> apps_;

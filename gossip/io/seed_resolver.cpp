@@ -53,8 +53,8 @@ SeedResolver::SeedResolver(const asio::any_io_executor& executor, Resolver::Opti
 std::vector<Endpoint> SeedResolver::endpoints() const {
   std::vector<Endpoint> all;
   for (const HostPort& name : std::set<HostPort>(names_.begin(), names_.end())) {
-    for (const IpAddress& address : hosts_.at(name.host).addresses)
-      all.push_back({address, name.port});
+    for (const HostAddress& one : hosts_.at(name.host).addresses)
+      all.push_back({one.address, name.port});
   }
   return all;
 }

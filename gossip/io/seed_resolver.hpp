@@ -37,7 +37,7 @@ class SeedResolver {
                std::vector<HostPort> names, Callbacks callbacks);
 
   boost::asio::awaitable<void> run();
-  /// Aborts the lookup in progress. The caller must also cancel run().
+  /// Discards the result of the lookup in progress. The caller must also cancel run().
   void stop() { hosts_.stop(); }
   std::vector<Endpoint> endpoints() const;
 

@@ -126,7 +126,7 @@ std::vector<BackendIndex::LabeledOffer> BackendIndex::offers_of(const Task& task
       const auto percent = canary_percent_of(task, label);
       if (entry == nullptr || entry->first.policy != policy ||
           entry->first.canary_percent != percent) {
-        entry = find_or_add({&task, policy, percent});
+        entry = find_or_add({&task, policy, percent, source_of(task)});
       }
       const Offer without_endpoint{.task = task.id,
                                    .entry = entry,
@@ -155,8 +155,9 @@ BackendIndex::PlacementEntry* BackendIndex::find_or_add(const PlacementQuery& qu
   auto entry = placements_.find(query);
   if (entry == placements_.end()) {
     const Task& task = *query.task;
-    Placement added{task.framework_id, task.agent_id, task.agent_addresses,
-                    task.agent_zone,   query.policy,  query.canary_percent};
+    Placement added{task.framework_id,        task.agent_id, task.agent_addresses,
+                    task.agent_zone,          query.policy,  query.canary_percent,
+                    std::string{query.source}};
     entry = placements_.try_emplace(std::move(added)).first;
     entry->second.is_local = is_local(entry->first);
     if (query.policy.locality == VipPolicy::Locality::direct_return) has_seen_direct_return_ = true;

@@ -7,6 +7,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <tuple>
 #include <utility>
 #include <vector>
@@ -30,6 +31,7 @@ class BackendIndex {
     std::string zone;
     VipPolicy policy;
     std::optional<std::uint8_t> canary_percent;
+    std::string source;  // the DNS name from which a `[[vip]]` entry has the backend
   };
   struct PlacementState {
     std::size_t references = 0;
@@ -83,17 +85,18 @@ class BackendIndex {
     const Task* task;
     VipPolicy policy;
     std::optional<std::uint8_t> canary_percent;
+    std::string_view source;
   };
   struct PlacementOrder {
     using is_transparent = void;
     static auto fields(const Placement& placement) {
       return std::tie(placement.framework, placement.agent, placement.agent_addresses,
-                      placement.zone, placement.policy, placement.canary_percent);
+                      placement.zone, placement.policy, placement.canary_percent, placement.source);
     }
     static auto fields(const PlacementQuery& query) {
       const Task& task = *query.task;
       return std::tie(task.framework_id, task.agent_id, task.agent_addresses, task.agent_zone,
-                      query.policy, query.canary_percent);
+                      query.policy, query.canary_percent, query.source);
     }
     bool operator()(const auto& a, const auto& b) const { return fields(a) < fields(b); }
   };

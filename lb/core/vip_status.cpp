@@ -22,6 +22,7 @@ VipStatus planned_status(const VipTable& table, const Vip& vip) {
   const auto standby = table.standby(vip);
   const auto host_endpoints = table.host_endpoints(vip);
   const auto percents = table.canary_percents(vip);
+  auto sources = table.entry_sources(vip);
   auto faults = table.faults(vip);
   for (const auto& [endpoint, weight] : service->backends) {
     const VipTable::Fault& fault = faults[endpoint];
@@ -37,6 +38,9 @@ VipStatus planned_status(const VipTable& table, const Vip& vip) {
                                .fails = fault.failure.has_value(),
                                .refuses = fault.refuses()});
     if (percents.contains(endpoint)) status.backends.back().canary_percent = percents.at(endpoint);
+    if (auto source = sources.extract(endpoint)) {
+      status.backends.back().source = std::move(source.mapped());
+    }
     if (const auto host = host_endpoints.find(endpoint); host != host_endpoints.end()) {
       status.backends.back().host_endpoint = host->second;
     }

@@ -34,6 +34,8 @@ struct VipStatus {
     double share = 0;          // of this node's new connections, from 0 to 1
     std::optional<std::uint64_t> open_connections = {};  // only with least_connections
     std::optional<std::uint8_t> canary_percent = {};     // that applies to its app
+    /// Set for the backend of a `[[vip]]` entry: its DNS name, or empty for a literal address.
+    std::optional<std::string> source = {};
   };
   std::vector<B> backends;
   /// New connections since the daemon started, including those to former backends. The counts of

@@ -1,3 +1,4 @@
+#include <set>
 #include <string>
 #include <vector>
 
@@ -25,7 +26,7 @@ ExternalVip db_at(const char* address) {
 }
 
 ExternalVip db_named(const char* address) {
-  return {kDb, {}, {{"pg.example.org", port(5432), {ip(address)}}}};
+  return {kDb, {}, {{"pg.example.org", port(5432), {{ip(address), port(5432)}}}}};
 }
 
 Member member(const char* id, MemberStatus status = MemberStatus::alive) {
@@ -61,6 +62,40 @@ struct TwoNodes {
   std::vector<Member> members{member("a"), member("b")};
   Cluster cluster;
 };
+
+/// The publisher and two peers. Each has the sources "blue" and "green", with these addresses.
+struct ThreeNodes {
+  ThreeNodes() {
+    for (std::size_t i = 0; i < nodes.size(); ++i) nodes[i].set_self(members[i].id, true);
+  }
+  Addresses resolve(std::size_t node, const char* blue, const char* green = nullptr,
+                    const char* second_name = "green") {
+    ExternalVip entry{kDb, {}, {{"blue", port(1), {{ip(blue), port(1)}}}, {second_name, port(1)}}};
+    if (green != nullptr) entry.sources[1].endpoints = {{ip(green), port(1)}};
+    nodes[node].declare({entry});
+    External& own = nodes[0];
+    if (node > 0) own.receive(nodes[node].take_own().writes);
+    own.set_members(members, kStart);
+    own.note(cluster.observe(own.difference(cluster.view(), kStart), kStart, kWall));
+    own.update(cluster.view(), kStart);
+    return served(cluster);
+  }
+  std::vector<External> nodes{3, External{{}, kStart}};
+  std::vector<Member> members{member("a"), member("b"), member("c")};
+  Cluster cluster;
+};
+
+/// A snapshot in which the VIP web.marathon has an IPv4 task, and optionally a dual-stack one.
+Observation web_snapshot(bool has_dual_stack_task) {
+  Observation snapshot = make_snapshot(has_dual_stack_task ? 2 : 1);
+  if (has_dual_stack_task)
+    snapshot.tasks[1].ports[0].endpoints.push_back({ip("fd00::1"), port(80)});
+  return snapshot;
+}
+
+bool has_ipv6_address(const Cluster& cluster) {
+  return cluster.view().vips().at(VipName{"web.marathon"})->v6.has_value();
+}
 
 /// A follower that has received the backend 10.0.0.1 and then changed it to 10.0.0.2 locally.
 struct Overridden {
@@ -141,6 +176,93 @@ TEST_CASE("nodes that resolve the same host name differently are not in conflict
   CHECK(nodes.own.disputes().empty());
   nodes.peer.declare({db_named("10.0.0.2")});
   CHECK(nodes.apply() == Addresses{"10.0.0.2"});
+}
+
+TEST_CASE("the result of most nodes applies, and a tie keeps the one in use") {
+  ThreeNodes cluster;
+  for (std::size_t node = 0; node < 3; ++node) cluster.resolve(node, "10.0.0.1");
+  CHECK(cluster.resolve(2, "10.0.0.2") == Addresses{"10.0.0.1"});
+  SUBCASE("one node keeps an outdated address") {
+    CHECK(cluster.resolve(1, "10.0.0.2") == Addresses{"10.0.0.2"});
+  }
+  SUBCASE("all nodes differ") {
+    CHECK(cluster.resolve(0, "10.0.0.3") == Addresses{"10.0.0.1"});
+  }
+  SUBCASE("one node has never resolved the second name") {
+    cluster.resolve(1, "10.0.0.1", "10.0.0.5");
+    CHECK(cluster.resolve(2, "10.0.0.1", "10.0.0.5") == Addresses{"10.0.0.1", "10.0.0.5"});
+  }
+  CHECK(cluster.nodes[0].disputes().empty());
+}
+
+TEST_CASE("a changed entry applies only when all living nodes have it") {
+  ThreeNodes cluster;
+  for (std::size_t node = 0; node < 3; ++node) cluster.resolve(node, "10.0.0.1");
+  cluster.resolve(0, "10.0.0.1", "10.0.0.5", "other");
+  CHECK(cluster.resolve(1, "10.0.0.1", "10.0.0.5", "other") == Addresses{"10.0.0.1"});
+  CHECK(cluster.nodes[0].disputes().size() == 1);
+  CHECK(cluster.resolve(2, "10.0.0.1", "10.0.0.5", "other").size() == 2);
+}
+
+TEST_CASE("an address of two names belongs to the one that has records") {
+  const Endpoint shared{ip("10.0.0.1"), port(1)};
+  const StaticBackends backends =
+      static_backends({kDb, {}, {{"blue", port(1), {shared}, true}, {"green", port(1), {shared}}}});
+  CHECK(backends.at(shared) == StaticBackend{"green", {}});
+}
+
+TEST_CASE("each pseudo framework exists while it has a backend, and survives snapshots") {
+  TwoNodes nodes;
+  const ExternalVip joined{{VipName{"web.marathon"}, port(80)}, {{ip("10.0.0.2"), port(80)}}};
+  const auto frameworks_after = [&nodes](const std::vector<ExternalVip>& entries) {
+    nodes.peer.declare(entries);
+    nodes.apply();
+    nodes.cluster.observe(make_snapshot(1), kStart, kWall);
+    nodes.apply();
+    std::set<Origin> origins;
+    for (const auto& [id, framework] : nodes.cluster.view().frameworks()) {
+      origins.insert(origin_of(id));
+    }
+    CHECK(nodes.cluster.view().tasks().size() == 1 + entries.size());
+    CHECK(has_external(nodes.cluster.view()) == !entries.empty());
+    return origins;
+  };
+  CHECK(frameworks_after({joined, db_at("10.0.0.1")}).size() == 3);
+  CHECK(frameworks_after({joined}) == std::set{Origin::mesos, Origin::joined_vip});
+  CHECK(frameworks_after({}) == std::set{Origin::mesos});
+}
+
+TEST_CASE("a VIP loses its IPv6 address only when all of its backends are known to be IPv4") {
+  const ClusterOptions options{.hold_down = {}, .vips = {}, .replicated = true};
+  Cluster first{options};
+  Cluster second{options};
+  first.lead();
+  const auto observe = [](Cluster& cluster, Observation observation) {
+    bool had_ipv6 = true;
+    cluster.begin(std::make_shared<Observation>(std::move(observation)), kStart, kWall);
+    while (cluster.busy()) {
+      cluster.advance(1, kStart, kWall);
+      cluster.on_timer(kStart, kWall);
+      had_ipv6 = had_ipv6 && (cluster.view().vips().size() == 0 || has_ipv6_address(cluster));
+    }
+    return had_ipv6;
+  };
+  observe(first, web_snapshot(true));
+  second.replicate(first.take_writes(), kStart);
+  second.lead();
+  Observation recovering = web_snapshot(false);
+  recovering.recovering = true;
+  CHECK(observe(second, recovering));
+  CHECK(observe(second, web_snapshot(true)));
+  SUBCASE("the dual-stack task ends") {
+    observe(second, gone("t1", GoneReason::terminal));
+    CHECK_FALSE(has_ipv6_address(second));
+  }
+  SUBCASE("both tasks end together") {
+    Observation both_gone = gone("t1", GoneReason::terminal);
+    both_gone.tasks_gone.push_back({key("t0"), GoneReason::terminal});
+    CHECK(observe(second, both_gone));
+  }
 }
 
 TEST_CASE("a Mesos snapshot neither carries nor removes unchanged static backends") {

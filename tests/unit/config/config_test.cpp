@@ -71,6 +71,54 @@ const std::vector<InvalidConfig> kInvalidConfigs{
      "[[vip]]\nname = \"db:1\"\nbackend = [\"10.0.0.9:1\"]\n",
      "m.toml:3: vip.backend: ",
      {"\"backends\""}},
+    {"an SRV name with a port", "[[vip]]\nname = \"db:1\"\nbackends = \"srv:_db._tcp.example:1\"\n",
+     "m.toml:3: vip.backends: "},
+    {"a framework without a percentage",
+     "[[vip]]\nname = \"web:80\"\nbackends = \"10.0.0.9:1\"\nframework = \"marathon\"\n",
+     "m.toml:4: vip.framework: "},
+    {"a percentage without a framework",
+     "[[vip]]\nname = \"web:80\"\nbackends = \"10.0.0.9:1\"\ncanary_percent = 10\n",
+     "m.toml:4: vip.canary_percent: "},
+    {"a percentage above 100",
+     "[[vip]]\nname = \"web:80\"\nbackends = \"10.0.0.9:1\"\nframework = "
+     "\"marathon\"\ncanary_percent = 101\n",
+     "m.toml:5: vip.canary_percent: "},
+    {"an empty framework",
+     "[[vip]]\nname = \"web:80\"\nbackends = \"10.0.0.9:1\"\nframework = \"\"\n",
+     "m.toml:4: vip.framework: "},
+    {"a label of another kind",
+     "[[vip]]\nname = \"web:80\"\nbackends = \"10.0.0.9:1\"\nframework = "
+     "\"marathon\"\ncanary_percent = 10\n[vip.labels]\nMUSTER_GROUP = \"a\"\n",
+     "m.toml:7: vip.labels.MUSTER_GROUP: "},
+    {"a misspelled label",
+     "[[vip]]\nname = \"web:80\"\nbackends = \"10.0.0.9:1\"\nframework = "
+     "\"marathon\"\ncanary_percent = 10\n[vip.labels]\nHAPROXY_GROUP = "
+     "\"external\"\nHAPROXY_0_VHOTS = \"a\"\n",
+     "m.toml:8: vip.labels.HAPROXY_0_VHOTS: "},
+    {"a label for a second port",
+     "[[vip]]\nname = \"web:80\"\nbackends = \"10.0.0.9:1\"\nframework = "
+     "\"marathon\"\ncanary_percent = 10\n[vip.labels]\nHAPROXY_GROUP = "
+     "\"external\"\nHAPROXY_1_VHOST = \"a\"\n",
+     "m.toml:8: vip.labels.HAPROXY_1_VHOST: "},
+    {"an invalid percentage of a route",
+     "[[vip]]\nname = \"web:80\"\nbackends = \"10.0.0.9:1\"\nframework = "
+     "\"marathon\"\ncanary_percent = 10\n[vip.labels]\nHAPROXY_GROUP = "
+     "\"external\"\nHAPROXY_0_VHOST = \"a\"\nHAPROXY_0_CANARY_PERCENT = \"ten\"\n",
+     "m.toml:9: vip.labels.HAPROXY_0_CANARY_PERCENT: "},
+    {"labels without a group",
+     "[[vip]]\nname = \"web:80\"\nbackends = \"10.0.0.9:1\"\nframework = "
+     "\"marathon\"\ncanary_percent = 10\n[vip.labels]\nHAPROXY_0_VHOST = \"a\"\n",
+     "m.toml:6: vip.labels: "},
+    {"a joined route with TLS passthrough",
+     "[[vip]]\nname = \"web:80\"\nbackends = \"10.0.0.9:1\"\nframework = "
+     "\"marathon\"\ncanary_percent = 10\n[vip.labels]\nHAPROXY_GROUP = "
+     "\"external\"\nHAPROXY_0_VHOST = \"a\"\nHAPROXY_0_SSL_PASSTHROUGH = \"true\"\n",
+     "m.toml:6: vip.labels: "},
+    {"two routes of one name",
+     "[[vip]]\nname = \"web:80\"\nbackends = \"10.0.0.9:1\"\nlabels.HAPROXY_GROUP = "
+     "\"external\"\n[[vip]]\nname = \"web:81\"\nbackends = \"10.0.0.9:1\"\nlabels.HAPROXY_GROUP = "
+     "\"external\"\n",
+     "m.toml:8: vip.labels: "},
     {"a VIP twice",
      "[[vip]]\nname = \"db:1\"\nbackends = \"10.0.0.9:1\"\n[[vip]]\nname = \"/db:1\"\n"
      "backends = \"10.0.0.8:1\"\n",

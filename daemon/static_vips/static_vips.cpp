@@ -1,17 +1,21 @@
-#include "daemon/lb/static_vips.hpp"
+#include "daemon/static_vips/static_vips.hpp"
 
 #include <algorithm>
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "base/io/either.hpp"
+#include "base/io/token.hpp"
 #include "base/text.hpp"
 #include "daemon/gossip/gossip_module.hpp"
+#include "dns/io/backend_lookup.hpp"
 
 namespace muster::daemon {
 namespace {
 
-constexpr unsigned kBackendLookups = 32;      // concurrent; a few slow names do not delay the rest
-constexpr std::size_t kMaxVipProblems = 100;  // the status shows only the first few
+constexpr unsigned kBackendLookups = 32;  // concurrent; a few slow names do not delay the rest
+/// Lookups and records arrive in bursts, which are applied together.
+constexpr Duration kBatchDelay{20};
 /// How long a node waits for a publisher before it applies static VIPs itself. An election takes
 /// about two seconds, and a node that has met no other node may still be joining.
 constexpr Duration kElectionWait{3'000};
@@ -21,19 +25,19 @@ constexpr Duration kJoinWait{10'000};
 /// after External::kSettle.
 constexpr Duration kHandBackWait = cluster::External::kSettle + Duration{15'000};
 
-bool is_same_vip(const VipLabel& a, const VipLabel& b) {
-  return a.host == b.host && a.port == b.port && a.protocol == b.protocol;
-}
-
 }  // namespace
 
 StaticVips::StaticVips(Runtime& runtime, ClusterState& state, GossipModule& gossip)
     : config_{runtime.config},
       state_{state},
       gossip_{gossip},
-      hosts_{runtime.control(), [this] { must_declare_ = true; }},
-      vip_ranges_{*Prefix::parse(config_.lb.vip_range_v4),
-                  *Prefix::parse(config_.lb.vip_range_v6)} {
+      sources_{runtime.control(),
+               [this] {
+                 must_declare_ = true;
+                 synchronize_soon();
+               },
+               dns::make_backend_lookup(runtime.control())},
+      wake_{runtime.control(), TimePoint::max()} {
   gossip.attach(cluster::ShardKind::external, *this);
 }
 
@@ -51,7 +55,10 @@ void StaticVips::declare_initial() {
   // The saved addresses keep a VIP working if DNS is unavailable after a restart.
   for (const VipLabel& vip : cluster::served_static_vips(cluster_.view())) {
     for (const auto& [endpoint, backend] : cluster::served_backends(cluster_.view(), vip)) {
-      hosts_.seed(backend.host, endpoint.address);
+      const bool has_port = backend.source.starts_with(kSrvPrefix);
+      sources_.seed(backend.source,
+                    {endpoint.address, has_port ? std::optional{endpoint.port} : std::nullopt},
+                    backend.is_last_resort);
     }
   }
   declare();
@@ -60,7 +67,8 @@ void StaticVips::declare_initial() {
 }
 
 void StaticVips::start(TaskGroup& tasks) {
-  for (unsigned worker = 0; worker < kBackendLookups; ++worker) tasks.spawn(hosts_.run_worker());
+  for (unsigned worker = 0; worker < kBackendLookups; ++worker) tasks.spawn(sources_.run_worker());
+  tasks.spawn(run());
 }
 
 void StaticVips::synchronize() {
@@ -71,62 +79,43 @@ void StaticVips::synchronize() {
   apply(Clock::now());
 }
 
+void StaticVips::synchronize_soon() {
+  wake_.expires_at(TimePoint{});
+}
+
+asio::awaitable<void> StaticVips::run() {
+  for (;;) {
+    (void)co_await wake_.async_wait(kToken);
+    co_await sleep_for(kBatchDelay);
+    co_await leave_if_cancelled();
+    wake_.expires_at(TimePoint::max());
+    synchronize();
+  }
+}
+
 void StaticVips::reload() {
   std::set<std::string> names;
   for (const ExternalVip& entry : config_.vips) {
-    for (const HostBackend& backend : entry.hosts) names.insert(backend.host);
+    for (const BackendSource& source : entry.sources) names.insert(source.name);
   }
-  hosts_.set_hosts(names);
+  sources_.set_hosts(names);
+  joined_.set_own_entries(config_.vips, state_.task_index());
   must_declare_ = true;
+}
+
+void StaticVips::record(const ClusterDelta& delta) {
+  if (!joined_.record(delta)) return;
+  must_declare_ = true;
+  synchronize_soon();
 }
 
 void StaticVips::declare() {
   must_declare_ = false;
-  host_problems_.clear();
-  std::vector<ExternalVip> next = config_.vips;
-  for (ExternalVip& entry : next) {
-    bool complete = true;
-    for (HostBackend& backend : entry.hosts) complete = resolve(backend, entry.vip) && complete;
-    if (complete) continue;
-    // The previous backends keep serving during the first lookup of a new name.
-    const auto previous = std::ranges::find_if(
-        declared_, [&entry](const ExternalVip& one) { return is_same_vip(one.vip, entry.vip); });
-    if (previous != declared_.end()) entry = *previous;
-  }
-  declared_ = std::move(next);
-  external_.declare(declared_);
-}
-
-/// Fills in the backend's addresses. Returns false if its first lookup is still running.
-bool StaticVips::resolve(HostBackend& backend, const VipLabel& vip) {
-  const HostCache::Entry& entry = hosts_.at(backend.host);
-  for (const IpAddress& address : entry.addresses) {
-    const auto contains = [&address](const Prefix& range) { return range.contains(address); };
-    const bool is_vip = std::ranges::any_of(vip_ranges_, contains);
-    if (address.is_unicast() && !address.is_loopback() && !is_vip) {
-      backend.addresses.push_back(address);
-    }
-  }
-  // Many names have IPv6 addresses that an IPv4-only cluster cannot reach.
-  if (std::ranges::any_of(backend.addresses, &IpAddress::is_v4)) {
-    std::erase_if(backend.addresses, [](const IpAddress& address) { return address.is_v6(); });
-  }
-  if (!entry.attempted) return !backend.addresses.empty();
-  const bool usable = !backend.addresses.empty();
-  if ((usable && entry.error.empty()) || host_problems_.size() >= kMaxVipProblems) return true;
-  const std::string subject =
-      "The backend " + backend.host + " of " + cluster::static_vip_text(vip);
-  if (entry.error.empty()) {
-    host_problems_.push_back(
-        subject + " is ignored because it resolves to " + entry.addresses.front().to_string() +
-        ", a loopback, non-unicast or VIP address; use the server's real name");
-  } else {
-    host_problems_.push_back(
-        subject + " cannot be resolved (" + entry.error + "), so " +
-        (usable ? "its last addresses stay in use" : "it receives no connections") +
-        "; check the name and this node's name servers");
-  }
-  return true;
+  const auto families_of = [this](const VipLabel& vip) {
+    return joined_.families_of(vip, cluster_.view());
+  };
+  declared_ = resolve_entries(config_, sources_, families_of, declared_.entries);
+  external_.declare(declared_.entries);
 }
 
 void StaticVips::apply(TimePoint now) {
@@ -165,7 +154,7 @@ bool StaticVips::needs_overrides(TimePoint now) {
   return overriding_ || has_publisher || elapsed >= (roles.alive > 1 ? kElectionWait : kJoinWait);
 }
 
-std::vector<std::string> StaticVips::problems() const {
+std::vector<std::string> StaticVips::problems(const lb::Balancer* balancer) const {
   std::vector<std::string> problems;
   if (const std::string error = gossip_.signing_error(); !config_.vips.empty() && !error.empty()) {
     problems.push_back("The [[vip]] entries of this node are ignored: " + error);
@@ -189,7 +178,8 @@ std::vector<std::string> StaticVips::problems() const {
                        join(dispute.nodes, ", ", describe) + ": the declaration on " +
                        describe(dispute.selected) + " applies; make the [[vip]] entries identical");
   }
-  problems.insert(problems.end(), host_problems_.begin(), host_problems_.end());
+  problems.append_range(declared_.problems);
+  joined_.add_problems(declared_.entries, balancer, problems);
   return problems;
 }
 

@@ -3,16 +3,20 @@
 #include <string>
 #include <vector>
 
+#include <boost/asio/steady_timer.hpp>
+
 #include "base/io/host_cache.hpp"
 #include "base/io/task_group.hpp"
 #include "daemon/gossip/shard_owner.hpp"
 #include "daemon/state/cluster_state.hpp"
+#include "daemon/static_vips/joined_vips.hpp"
+#include "daemon/static_vips/resolved_entries.hpp"
 
 namespace muster::daemon {
 
 class GossipModule;
 
-/// Declares this node's `[[vip]]` entries, resolves their host names, and applies the declarations
+/// Declares this node's `[[vip]]` entries, resolves their DNS names, and applies the declarations
 /// of all nodes to the cluster state, whether or not a Mesos master is reachable. Control thread
 /// only.
 class StaticVips final : private ShardOwner {
@@ -24,23 +28,26 @@ class StaticVips final : private ShardOwner {
   void start(TaskGroup& tasks);
   /// Call it after the configuration has changed.
   void reload();
-  /// Applies pending changes. Call it every second. Gossip's periodic update also calls it, so this
-  /// class needs no timer.
+  /// Must receive every delta of the view.
+  void record(const ClusterDelta& delta);
+  /// Applies pending changes. Call it every second.
   void synchronize();
-  /// Returns one sentence for each entry that is ignored, conflicts with another node's, or has a
-  /// host name without a current, usable address.
-  std::vector<std::string> problems() const;
+  /// Returns one sentence for each entry that is ignored, conflicts with another node's, has a name
+  /// without current and usable addresses, or does not get its share. `balancer` may be null.
+  std::vector<std::string> problems(const lb::Balancer* balancer) const;
 
  private:
   void set_identity(const NodeId& self, std::uint32_t epoch, bool may_write) override;
   void receive(std::span<const cluster::RecordWrite> records) override {
     external_.receive(records);
+    synchronize_soon();
   }
   cluster::OwnShards take_writes() override { return external_.take_own(); }
   void update(std::span<const Member> members) override;
 
+  void synchronize_soon();
+  asio::awaitable<void> run();
   void declare();
-  bool resolve(HostBackend& backend, const VipLabel& vip);
   void apply(TimePoint now);
   bool needs_overrides(TimePoint now);
 
@@ -49,10 +56,10 @@ class StaticVips final : private ShardOwner {
   GossipModule& gossip_;
   cluster::Cluster& cluster_ = state_.cluster();
   cluster::External& external_ = state_.static_vips();
-  HostCache hosts_;
-  std::vector<Prefix> vip_ranges_;
-  std::vector<ExternalVip> declared_;
-  std::vector<std::string> host_problems_;
+  HostCache sources_;
+  JoinedVips joined_;
+  ResolvedEntries declared_;
+  asio::steady_timer wake_;  // expires when there is something to synchronize
   bool must_declare_ = false;
   bool overriding_ = false;
   bool publisher_works_ = false;
