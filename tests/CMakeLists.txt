@@ -6,6 +6,7 @@
 #   large                                that stage omits the test
 #   upgrades                             the test has cases with the last release; the stage upgrades also runs it
 #   prerequisites                        with the label long: the stage prerequisites runs the test
+#   sources                              with the label long: the stage sources runs the test
 #   timing, bpf, vm, docker, page, alerts, extended, lint, long
 #                                        tests/run leaves the test to tests/stage, like those of the area hosts
 #

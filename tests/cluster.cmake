@@ -36,6 +36,16 @@ muster_pytest("static VIPs: services outside Mesos are balanced" e2e/static_vips
 muster_pytest("static VIPs: conflicting and unauthorized declarations are reported" e2e/static_vips/declared_test.py)
 muster_pytest("static VIPs: reloads, host names and validation" e2e/static_vips/static_reload_test.py)
 muster_pytest("static VIPs: changes apply while nodes and the master are down" e2e/static_vips/static_failover_test.py)
+muster_pytest("static VIPs: host names and SRV names as sources" e2e/static_vips/sources_test.py TIMEOUT 600)
+muster_pytest("moving out: an entry takes over a VIP and a route in steps" e2e/static_vips/moving_out_test.py SELECT "not two_minutes"
+  TIMED TIMEOUT 600)
+muster_pytest("moving out: saved backends serve for two minutes without DNS" e2e/static_vips/moving_out_test.py SELECT two_minutes
+  LABELS e2e extended TIMEOUT 600)
+muster_pytest("moving out: one node, with TCP, UDP and both IP families" e2e/static_vips/joined_vip_test.py TIMEOUT 600)
+muster_pytest("moving out: two clusters are each other's standby" e2e/static_vips/two_clusters_test.py)
+muster_pytest("moving out: nodes of the last release" e2e/static_vips/joined_upgrade_test.py LABELS e2e extended)
+muster_pytest("moving out: Consul, and CoreDNS with a Kubernetes API server" e2e/static_vips/real_sources_test.py LABELS long sources
+  TIMEOUT 900)
 muster_pytest("static VIPs: 20,000 idle backends use under 1 % of a core" e2e/static_vips/static_idle_test.py LABELS long)
 muster_pytest("a publisher without a master does not confirm the state" e2e/cluster/state_age_test.py)
 muster_pytest("VIP labels cannot claim the cluster's own addresses" e2e/cluster/reserved_addresses_test.py)

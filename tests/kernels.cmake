@@ -34,7 +34,9 @@ set(main_scenarios "*contract*,a*forwarded*and*a*local*,what*has*no*backend*,ref
 set(ipvs_scenarios "*ipvs*,*IPVS*,from*one*driver*,auto*takes*,what*the*kernel*refuses*,the*preflight*")
 muster_vm_test("ipvs, main scenarios" debian12 vm "${ipvs} MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},${ipvs_scenarios}'")
 muster_vm_test("ipvs, a lost zone" debian12 "vm;long" "${ipvs} ${pytest} e2e/cluster/zones_test.py -k reachable")
+muster_vm_test("ipvs, an entry that joins a VIP" debian12 "vm;long" "${ipvs} ${pytest} e2e/static_vips/joined_vip_test.py -k driver")
 if(MUSTER_BPF)
+  muster_vm_test("bpf, an entry that joins a VIP" debian12 "vm;long" "MUSTER_LB_DRIVER=bpf ${pytest} e2e/static_vips/joined_vip_test.py -k driver")
   muster_vm_test("bpf, main scenarios" debian12 vm "MUSTER_LB_DRIVER=bpf MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},*bpf*'")
 endif()
 

@@ -1,20 +1,13 @@
-"""A Kubernetes API server with etcd, and the objects that kube-proxy watches. No controller runs."""
+"""The Kubernetes objects that kube-proxy watches."""
 import concurrent.futures
 import contextlib
-import http.client
-import json
 import pathlib
-import secrets
-import ssl
-import subprocess
 from collections.abc import Iterable
 from typing import Any
 
 from kube.topology import API_ADDRESS, BACKEND_HOSTS, VIP_RANGE, Node, Topology, backend_port, vip_of
-from testkit import run, wait_until
+from testkit.kubernetes import KubernetesApi
 
-PORT = 6443
-ETCD_URL = "http://127.0.0.1:2379"
 SERVICES = "/api/v1/namespaces/default/services"
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 WRITERS = 4  # concurrent requests while the services are created
@@ -33,52 +26,13 @@ def slice_object(service: int, hosts: Iterable[str]) -> Json:
             "endpoints": [{"addresses": [host], "conditions": {"ready": True}} for host in hosts]}
 
 
-class ApiServer:
+class ApiServer(KubernetesApi):
     """Runs in the backends' namespace."""
 
     def __init__(self, cleanup: contextlib.ExitStack, programs: pathlib.Path, directory: pathlib.Path, topology: Topology) -> None:
-        self.cleanup, self.directory, self.namespace = cleanup, directory, topology.backends
-        self.token = secrets.token_hex()
-        self.certificate = directory / "certificates/apiserver.crt"
-        self.log = directory / "api-server.log"
-        key, tokens = directory / "service-accounts.key", directory / "tokens.csv"
-        run("openssl", "genrsa", "-out", key, 2048, check=True)
-        tokens.write_text(f"{self.token},bench,1,system:masters\n")
-        self.start(programs / "etcd", f"--data-dir={directory}/etcd", f"--listen-client-urls={ETCD_URL}", f"--advertise-client-urls={ETCD_URL}")
-        self.start(programs / "kube-apiserver", f"--etcd-servers={ETCD_URL}", f"--bind-address={API_ADDRESS}", f"--advertise-address={API_ADDRESS}",
-                   f"--cert-dir={self.certificate.parent}", f"--token-auth-file={tokens}", "--authorization-mode=AlwaysAllow",
-                   f"--service-cluster-ip-range={VIP_RANGE}", f"--service-account-key-file={key}", f"--service-account-signing-key-file={key}",
-                   f"--service-account-issuer=https://{API_ADDRESS}", "--endpoint-reconciler-type=none", "--enable-priority-and-fairness=false")
-        wait_until(self.is_ready, "the API server is ready", detail=lambda: self.log.read_text()[-2000:])
+        super().__init__(cleanup, programs, directory, topology.backends, API_ADDRESS, VIP_RANGE)
         with concurrent.futures.ThreadPoolExecutor(WRITERS) as pool:
             list(pool.map(self.create_services, (range(first, topology.services, WRITERS) for first in range(WRITERS))))
-
-    def start(self, *command: object) -> None:
-        with self.log.open("ab") as log, self.namespace.entered():
-            process = subprocess.Popen([str(word) for word in command], stdout=log, stderr=log)
-        self.cleanup.callback(process.wait)
-        self.cleanup.callback(process.kill)
-
-    def connect(self) -> contextlib.closing[http.client.HTTPSConnection]:
-        connection = http.client.HTTPSConnection(API_ADDRESS, PORT, timeout=60, context=ssl.create_default_context(cafile=self.certificate))
-        with self.namespace.entered():
-            connection.connect()
-        return contextlib.closing(connection)
-
-    def send(self, connection: http.client.HTTPSConnection, method: str, path: str, body: Json | None = None) -> http.client.HTTPResponse:
-        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
-        connection.request(method, path, json.dumps(body).encode() if body else None, headers)
-        response = connection.getresponse()
-        if response.status >= 300:
-            raise ConnectionError(f"{method} {path} returned status {response.status}: {response.read()[:500]!r}")
-        return response
-
-    def is_ready(self) -> bool:
-        with contextlib.suppress(OSError), self.connect() as connection:
-            for path in ("/readyz", f"{SERVICES}/kubernetes"):  # the server creates this service last
-                self.send(connection, "GET", path).read()
-            return True
-        return False
 
     def create_services(self, services: Iterable[int]) -> None:
         with self.connect() as connection:
@@ -91,13 +45,7 @@ class ApiServer:
         with self.connect() as connection:
             self.send(connection, "POST", "/api/v1/nodes",
                       {"metadata": {"name": node.name}, "status": {"addresses": [{"type": "InternalIP", "address": node.address}]}}).read()
-        path = self.directory / f"{node.name}.kubeconfig"
-        path.write_text(json.dumps({
-            "apiVersion": "v1", "kind": "Config", "current-context": "bench",
-            "clusters": [{"name": "bench", "cluster": {"server": f"https://{API_ADDRESS}:{PORT}", "certificate-authority": str(self.certificate)}}],
-            "users": [{"name": "bench", "user": {"token": self.token}}],
-            "contexts": [{"name": "bench", "context": {"cluster": "bench", "user": "bench"}}]}))
-        return path
+        return self.write_kubeconfig(node.name)
 
     def set_backends(self, service: int, hosts: Iterable[str]) -> None:
         """Returns after a watcher has received the change, so that the caller's clock excludes the API server and etcd."""

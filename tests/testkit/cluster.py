@@ -5,6 +5,8 @@ import itertools
 import json
 import os
 import pathlib
+import re
+import signal
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -155,6 +157,16 @@ class Cluster:
             return self.api(node).responds()
 
         wait_until(lambda: all([responds(node) for node in nodes]), f"the daemons of nodes {nodes} respond")
+
+    def daemon_pid(self, node: int) -> int:
+        """Returns the process ID in the caller's PID namespace."""
+        with self.entered(node):
+            listener = re.search(r"pid=(\d+)", run("ss", "-Hltnp", "sport = :61421").stdout)
+        assert listener, f"no daemon runs on node {node}"
+        return int(listener[1])
+
+    def reload_daemon(self, node: int) -> None:
+        os.kill(self.daemon_pid(node), signal.SIGHUP)
 
     def restart_daemons(self, *nodes: int) -> None:
         """Kills all of these daemons before it starts them again."""

@@ -1,6 +1,5 @@
 """Static VIPs can be changed while nodes and the Mesos master are down."""
 
-import re
 
 import pytest
 
@@ -24,8 +23,7 @@ def declare(cluster, node, **backends):
 
 def declare_and_reload(cluster, node, **backends):
     declare(cluster, node, **backends)
-    pid = re.search(r"pid=(\d+)", cluster.output(node, "ss", "-Hltnp", "sport = :61421"))[1]
-    cluster.run(node, "kill", "-HUP", pid)
+    cluster.reload_daemon(node)
 
 
 def served(cluster, node):
