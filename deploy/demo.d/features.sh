@@ -59,6 +59,7 @@ show_features() {
   fi
   show_health_checks
   show_slow_task
+  show_moving_out
 }
 
 show_membership() {
@@ -180,4 +181,22 @@ show_slow_task() {
   done
   show "muster vip search"
   illustrate on 1 muster vip search
+}
+
+# A server that Marathon does not know stands in for the new platform. It ends with the cluster.
+show_moving_out() {
+  local config=/run/muster-dev/muster.toml shop=http://shop.marathon.l4lb.thisdcos.directory/
+  step "Moving out: a server outside Mesos takes half of the VIP of /shop, and its clients keep their URL"
+  on 3 sh -c 'muster-dev serve --http 8099 --text outside-mesos >/dev/null 2>&1 &'
+  show "cat >>muster.toml   # on node 3, followed by a reload"
+  printf '%s\n' '[[vip]]' 'name = "shop:80"' 'framework = "marathon"' 'backends = ["10.66.0.3:8099"]' 'canary_percent = 50' |
+    on 3 tee -a $config | indent
+  on 3 sh -c 'kill -HUP "$(ss -Hltnp "sport = :61421" | sed "s/.*pid=//; s/,.*//")"' || fail "the daemon of node 3 was not reloaded"
+  has_outside_backend() { backends 1 shop | contains -xF 10.66.0.3:8099; }
+  await 15 "node 1 does not have the outside backend" has_outside_backend
+  show "curl $shop   # 40 times, on node 1"
+  # shellcheck disable=SC2046  # one URL for each request
+  on 1 curl -sS -m 5 -H 'Connection: close' $(seq -f "$shop#%g" 40) >"$work/moved" || fail "a request to $shop failed"
+  contains outside-mesos "$work/moved" && contains '^task shop' "$work/moved" || fail "40 requests did not reach both sides"
+  echo "    $(grep -c outside-mesos "$work/moved") reached the server outside Mesos, and $(grep -c '^task shop' "$work/moved") reached a task"
 }
