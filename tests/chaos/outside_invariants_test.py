@@ -4,20 +4,20 @@ import pytest
 
 from outside import invariants
 from outside.invariants import BROKEN, FAILED_TO_CONNECT, INCOMPLETE, NOT_RESET, RESET_EARLY, STALLED
-from outside.records import App, Connection, Outage, Role, Route, Task
+from outside.records import App, Connection, History, Outage, Role, Route, Task
 from outside.traffic import RESET, TIMEOUT
 
 CLIENT, ENTRY_NODE = "192.0.2.2", "10.71.0.3"
 LOST = {"lost_at": 20, "reported_lost_at": 22}
 
 
-def judge(role=Role.SENDER, *, is_direct=True, moved_at=None, task={}, outages=(), ended_at=60, **fields):
+def judge(role=Role.SENDER, *, is_direct=True, moved_at=None, task={}, outages=(), restarts=(), ended_at=60, **fields):
     """The connection begins at 10. Its task is on node 1, unless `task` is None."""
     app = App("web", is_direct, 1, entry_changes=[(moved_at, moved_at)] if moved_at else [])
     server = None if task is None else Task("web.1", app, 1, **task)
     fields = {"source": CLIENT if is_direct else ENTRY_NODE, "progress_at": ended_at} | fields
     connection = Connection(Route(app, CLIENT, "10.200.0.1", True), role, 10_000, 10, task=server, ended_at=ended_at, **fields)
-    return invariants.judge(connection, outages)
+    return invariants.judge(connection, History(outages, restarts))
 
 
 @pytest.mark.parametrize("case, expected", [
@@ -54,6 +54,9 @@ def test_response_of_an_exited_task(case, expected):
     ({"error": RESET}, ""),
     ({"error": TIMEOUT}, NOT_RESET),
     ({"error": TIMEOUT, "is_direct": False}, NOT_RESET),
+    ({"error": TIMEOUT, "is_direct": False, "restarts": [(ENTRY_NODE, 25)]}, ""),
+    ({"error": TIMEOUT, "is_direct": False, "restarts": [(ENTRY_NODE, 45), ("10.71.0.4", 25)]}, NOT_RESET),
+    ({"error": TIMEOUT, "restarts": [(ENTRY_NODE, 25)]}, NOT_RESET),
     ({"error": TIMEOUT, "role": Role.RECEIVER}, ""),
     ({"error": RESET, "ended_at": 21}, RESET_EARLY),
 ])

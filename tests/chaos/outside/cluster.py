@@ -3,7 +3,7 @@
 import contextlib
 import itertools
 import pathlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from testkit import wait_until
 from testkit.mesos import Json
@@ -12,7 +12,7 @@ from testkit.outside import FIRST_HOST_PORT, MASQUERADING, Site
 from testkit.overlay import Node
 from testkit.routing import CLIENT
 
-from .records import NEVER, App, Outage, Route, Task
+from .records import NEVER, App, History, Outage, Route, Task
 from .traffic import Traffic
 
 RELAYING_NODES = (1, 2, 3, 4)
@@ -32,7 +32,7 @@ class SoakCluster:
         self.tasks: list[Task] = []  # without those that are being killed
         self.killing: list[Task] = []
         self.lost_node: int | None = None
-        self.outages: list[Outage] = []
+        self.history = History()
         self.entry_nodes: dict[App, Sequence[int]] = {}
         self.routes: dict[Route, Namespace] = {}
         self._ports = itertools.count(FIRST_HOST_PORT)
@@ -70,7 +70,7 @@ class SoakCluster:
 
     # The daemons' reports. The test uses them to pace the changes, and compares them with the clients' results.
 
-    def _wait_for_vips(self, app: App, numbers: Sequence[int], what: str, holds) -> None:
+    def _wait_for_vips(self, app: App, numbers: Sequence[int], what: str, holds: Callable[[Json], bool]) -> None:
         for number in self.live(numbers):
             def report(node: Node = self.node(number)) -> Json:
                 return self.site.vip(node, app.name)
@@ -145,6 +145,7 @@ class SoakCluster:
         if has_crashed:
             self.node(number).kill()
         self.site.restart(self.node(number), self.programs[number])
+        self.history.restarts.append((self.node(number).address, self.traffic.now()))
 
     @contextlib.contextmanager
     def _outage(self, number: int) -> Iterator[None]:
@@ -153,12 +154,12 @@ class SoakCluster:
             if number in numbers:
                 self.set_entry_nodes(app, [other for other in numbers if other != number] or [INSIDE_CLIENT_NODE])
         began_at = self.traffic.now()
-        self.outages.append(Outage(number, (began_at, NEVER)))
+        self.history.outages.append(Outage(number, (began_at, NEVER)))
         self.site.router.ip(f"link set port{number} down")
         yield
         for app in self.apps:
             self.wait_for_backends(app)
-        self.outages[-1] = Outage(number, (began_at, self.traffic.now()))
+        self.history.outages[-1] = Outage(number, (began_at, self.traffic.now()))
 
     @contextlib.contextmanager
     def partitioned(self, number: int) -> Iterator[None]:
@@ -175,7 +176,7 @@ class SoakCluster:
         with self._outage(number):
             self.node(number).kill()
             for task in lost:
-                task.lost_at = self.outages[-1].period[0]
+                task.lost_at = self.history.outages[-1].period[0]
                 self.traffic.stop_task(task)
             yield
             for task in lost:

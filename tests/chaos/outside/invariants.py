@@ -1,12 +1,13 @@
 """Decides whether a finished connection, or a sample of new connections, violates an invariant."""
 
 import collections
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
-from .records import NEVER, Connection, Outage, Period, Role, Task
+from .records import NEVER, Connection, History, Outage, Period, Role, Task, overlaps
 from .traffic import RECORDED_PAUSE_SECONDS, RESET
 
 STALL_SECONDS = 5
+RESET_SECONDS = 20  # the manual's limit from Mesos's report to a daemon's reset
 # A task's count is binomial, with a standard deviation below 10. A fair run exceeds this tolerance less than once in a million tasks.
 SAMPLES_PER_TASK, SHARE_TOLERANCE = 100, 0.55
 
@@ -17,25 +18,6 @@ INCOMPLETE = "a response stalled or was cut off after its task had exited"
 NOT_RESET = "a lost node's sender was not reset"
 RESET_EARLY = "a lost node's client was reset before Mesos reported the loss"
 UNEVEN = "the tasks' shares are uneven"
-
-
-def overlaps(periods: Iterable[Period], start: float, end: float) -> bool:
-    return any(first <= end and start <= last for first, last in periods)
-
-
-def is_masqueraded(connection: Connection) -> bool:
-    """Returns true if an entry node may have the connection's state."""
-    route = connection.route
-    if not route.is_outside or not route.app.has_direct_return:
-        return route.is_outside
-    if connection.task:
-        return connection.source != route.client
-    return overlaps(route.app.fallbacks, connection.began_at, connection.began_at)
-
-
-def has_moved(connection: Connection, until: float) -> bool:
-    """Returns true if a change of the entry nodes may have broken the connection, as the manual allows."""
-    return is_masqueraded(connection) and overlaps(connection.route.app.entry_changes, connection.began_at, until)
 
 
 def trouble_began_at(connection: Connection) -> float:
@@ -49,7 +31,7 @@ def is_stall(connection: Connection, pause: Period, outages: Sequence[Outage]) -
     """A response must also keep arriving after its task has exited."""
     task, (start, end) = connection.task, pause
     began_by = start + RECORDED_PAUSE_SECONDS
-    if has_moved(connection, began_by):
+    if connection.has_moved(began_by):
         return False
     if task:
         end = min(end, task.lost_at, task.stopped_at if connection.role is Role.SENDER else NEVER)
@@ -64,22 +46,27 @@ def is_stall(connection: Connection, pause: Period, outages: Sequence[Outage]) -
     return end > resumed_at + (resumed_at - interrupted_at) + STALL_SECONDS
 
 
-def judge_lost(connection: Connection, task: Task) -> str:
-    if has_moved(connection, connection.ended_at):
+def judge_lost(connection: Connection, task: Task, history: History) -> str:
+    if connection.has_moved(connection.ended_at):
         return ""
     if connection.error == RESET and connection.ended_at < task.reported_lost_at:
         return RESET_EARLY
-    return NOT_RESET if connection.role is Role.SENDER and not connection.is_closing and connection.error != RESET else ""
+    if connection.role is not Role.SENDER or connection.is_closing or connection.error == RESET:
+        return ""
+    # The node that has translated the VIP resets the client, unless its daemon restarts first; see lb/README.md.
+    translator = connection.source if connection.is_masqueraded() or not connection.route.is_outside else None
+    has_restarted = any(address == translator and 0 <= at - task.reported_lost_at < RESET_SECONDS for address, at in history.restarts)
+    return "" if has_restarted else NOT_RESET
 
 
-def judge(connection: Connection, outages: Sequence[Outage]) -> str:
+def judge(connection: Connection, history: History) -> str:
     """Returns the violated invariant, or an empty string."""
-    task, failed_by = connection.task, trouble_began_at(connection)
+    task, outages, failed_by = connection.task, history.outages, trouble_began_at(connection)
     if stall := next((pause for pause in connection.pauses if is_stall(connection, pause, outages)), None):
         return INCOMPLETE if task and task.stopped_at < stall[0] + STALL_SECONDS else STALLED
     if task and task.lost_at <= connection.ended_at:
-        return judge_lost(connection, task)
-    if has_moved(connection, failed_by):
+        return judge_lost(connection, task, history)
+    if connection.has_moved(failed_by):
         return ""
     if not task:
         return "" if overlaps((outage.period for outage in outages), connection.began_at, failed_by) else FAILED_TO_CONNECT

@@ -3,10 +3,15 @@
 import dataclasses
 import enum
 import math
+from collections.abc import Iterable
 
 NEVER = math.inf
 
 Period = tuple[float, float]
+
+
+def overlaps(periods: Iterable[Period], start: float, end: float) -> bool:
+    return any(first <= end and start <= last for first, last in periods)
 
 
 class Role(enum.Enum):
@@ -43,6 +48,12 @@ class Outage:
     period: Period
 
 
+@dataclasses.dataclass
+class History:
+    outages: list[Outage] = dataclasses.field(default_factory=list)
+    restarts: list[tuple[str, float]] = dataclasses.field(default_factory=list)  # a node's address, and when its new daemon was ready
+
+
 @dataclasses.dataclass(frozen=True)
 class Route:
     """One client's way to one VIP address."""
@@ -69,6 +80,17 @@ class Connection:
     is_closing: bool = False
     error: str = ""
     ended_at: float = NEVER
+
+    def is_masqueraded(self) -> bool:
+        """Returns true if an entry node may have the connection's state."""
+        route = self.route
+        if not route.is_outside or not route.app.has_direct_return:
+            return route.is_outside
+        return self.source != route.client if self.task else overlaps(route.app.fallbacks, self.began_at, self.began_at)
+
+    def has_moved(self, until: float) -> bool:
+        """Returns true if a change of the entry nodes may have broken the connection, as the manual allows."""
+        return self.is_masqueraded() and overlaps(self.route.app.entry_changes, self.began_at, until)
 
     def __str__(self) -> str:
         server = f"{self.task.id} on node {self.task.node}, which saw {self.source}" if self.task else "no task"

@@ -67,7 +67,7 @@ class Soak:
     def _judge_finished(self) -> None:
         while not self._traffic.finished.empty():
             connection = self._traffic.finished.get()
-            if invariant := invariants.judge(connection, self._cluster.outages):
+            if invariant := invariants.judge(connection, self._cluster.history):
                 self._fail(invariant, connection)
             elif connection.error or connection.pauses:
                 self.log(f"allowed: {connection}")
@@ -78,16 +78,17 @@ class Soak:
     def _count(self, connection: Connection) -> None:
         """Shows which situations a run has covered."""
         task = connection.task
-        path = "masqueraded" if invariants.is_masqueraded(connection) else "direct" if connection.route.is_outside else "inside"
+        path = "masqueraded" if connection.is_masqueraded() else "direct" if connection.route.is_outside else "inside"
         self.counts[f"{path} {'requests' if connection.role is Role.REQUEST else 'long connections'}"] += 1
         if task and task.lost_at <= connection.ended_at:
-            self.counts[f"{path} senders reset after a loss"] += connection.role is Role.SENDER and connection.error == RESET
-        elif task and task.stopped_at < connection.ended_at:
-            self.counts[f"{path} responses read after the task's exit"] += connection.role is Role.LATE_READER and not connection.error
+            if connection.role is Role.SENDER:
+                self.counts[f"{path} senders {'reset' if connection.error == RESET else 'not reset'} after a loss"] += 1
+        elif task and task.stopped_at < connection.ended_at and connection.role is Role.LATE_READER and not connection.error:
+            self.counts[f"{path} responses read after the task's exit"] += 1
 
     def _snapshot_if_stalled(self, connection: Connection) -> None:
         now = self._traffic.now()
-        if (not invariants.is_stall(connection, (connection.progress_at, now), self._cluster.outages)
+        if (not invariants.is_stall(connection, (connection.progress_at, now), self._cluster.history.outages)
                 or connection in self._snapshots or len(self._snapshots) >= MAX_SNAPSHOTS):
             return
         self._snapshots.add(connection)

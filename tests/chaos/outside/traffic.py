@@ -151,13 +151,15 @@ class Traffic(EventLoop):
     # Clients
 
     def start_clients(self, host: Namespace, route: Route) -> None:
-        ports = collections.deque(range(FIRST_PORT, FIRST_PORT + self._port_count))
+        unused_ports = itertools.count(FIRST_PORT)
+        ports = collections.deque(itertools.islice(unused_ports, self._port_count))
 
         async def connect(role: Role, seconds: float = 0) -> None:
             if ports:
                 port = ports.popleft()
-                await self._connect(host, Connection(route, role, port, self.now(), seconds))
-                ports.append(port)
+                connection = await self._connect(host, Connection(route, role, port, self.now(), seconds))
+                # The former entry node has missed the end of a moved connection, and would send the port's next one to the same task.
+                ports.append(next(unused_ports) if connection.has_moved(self.now()) else port)
 
         async def connect_in_turn(role: Role) -> None:
             while self._is_running:
