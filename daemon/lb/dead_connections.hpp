@@ -38,6 +38,8 @@ class DeadConnections {
   boost::asio::awaitable<void> keep_silent();
   boost::asio::awaitable<void> reset_suspects();
 
+  /// Forgets the suspects to which `connections_` has no connection.
+  void forget_unconnected();
   /// Tests the servers in `results.untested` by their clients' unacknowledged data, and adds them
   /// to the other sets. A client behind NAT or a firewall sends no keepalive, because no SYN
   /// reaches it.

@@ -3,6 +3,7 @@
 import contextlib
 import socket
 import struct
+import time
 
 import pytest
 
@@ -159,3 +160,35 @@ def test_senders_behind_nat_keep_their_connections_to_an_ended_task_that_respond
             wait_until(lambda: "muster_wake" not in entry.sh("nft list tables"), "the test has ended")
             assert "packets 0 " in entry.sh("nft list table inet test")
             assert clients.broken() == []
+
+
+@pytest.mark.parametrize("lb, policy", [(DIRECT_RETURN, "direct_return"), (MASQUERADING, "")], ids=["direct_return", "masquerading"])
+def test_exit_of_a_task_leaves_the_clients_of_its_last_responses_alone(lb, policy):
+    """A test of these connections would replace their window updates, which stalls them until the server's next probe."""
+    port, size, is_syn = 32000, 60_000, "tcp flags & (syn | ack) == syn"
+    with Site(2, lb) as site, contextlib.ExitStack() as stack:
+        entry, node = site.nodes
+        site.start()
+        site.route_through(entry)
+        with node.listen(port) as listener:
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4 * size)
+            site.report_host_task(node, "web", port, policy)
+            address = site.wait_for_backends("web", 1)
+            if policy:
+                site.wait_for_mode("web")
+            clients = [stack.enter_context(site.client.open_socket(timeout=LIMIT)) for _ in range(10)]
+            for client in clients:
+                client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 8000)
+                client.connect((address, 80))
+                with listener.accept()[0] as server:
+                    server.sendall(bytes(size))
+            site.launch(node, "web", policy)
+            site.wait_for_backends("web", 2)
+        stack.enter_context(filter_rules(site.distant_router, "forward", f"ip saddr {VIP_RANGE} {is_syn} counter drop"))
+        stack.enter_context(filter_rules(node, "input", f"tcp dport {port} {is_syn} counter"))
+        site.master.end_task(f"web.{port}")
+        wait_until(lambda: "packets 0 " not in node.sh("nft list table inet test"), "a daemon probes the task", interval=0.1)
+        for client in clients:
+            time.sleep(0.2)  # a test would begin during these reads
+            assert len(stack.enter_context(client.makefile("rb")).read()) == size
+        assert "packets 0 " in site.distant_router.sh("nft list table inet test")
