@@ -148,20 +148,20 @@ class Site(Overlay):
             self.servers.serve(container, CONTAINER_PORT, task_id)
             task = task_document(task_id, node.number, [address], {}, [(host_port, CONTAINER_PORT, "tcp")], **fields)
             task["container"]["network_infos"][0]["name"] = task["statuses"][0]["container_status"]["network_infos"][0]["name"] = "mesos-bridge"
-            self._report(task, host_port, policy)
+            self.report(task, host_port, policy)
         else:
             container = self.add_container(node, PRIVATE_PREFIX)
             self.servers.serve(container, CONTAINER_PORT, task_id)
-            self._report(task_document(task_id, node.number, [one for one in (container.address, container.address6) if one], {}, **fields), CONTAINER_PORT, policy)
+            self.report(task_document(task_id, node.number, [one for one in (container.address, container.address6) if one], {}, **fields), CONTAINER_PORT, policy)
         return task_id
 
     def report_host_task(self, node: Node, app: str, port: int, policy: str = "", canary_percent: int | None = None, **fields: Any) -> None:
         """Reports a task on the host's network, without starting a server."""
         task = task_document(f"{app}.{port}", node.number, [node.address], {}, **fields)
         del task["container"], task["statuses"][0]["container_status"]["network_infos"][0]["name"]
-        self._report(task, port, policy, canary_percent)
+        self.report(task, port, policy, canary_percent)
 
-    def _report(self, task: Json, port: int, policy: str, canary_percent: int | None = None) -> None:
+    def report(self, task: Json, port: int, policy: str, canary_percent: int | None = None) -> None:
         port_labels = {"VIP_0": f"/{task['name']}:80"} | ({"VIP_0_POLICY": policy} if policy else {})
         if canary_percent is not None:
             port_labels["VIP_0_CANARY_PERCENT"] = str(canary_percent)

@@ -8,9 +8,10 @@ from collections.abc import Callable, Iterator, Sequence
 from testkit import wait_until
 from testkit.mesos import Json
 from testkit.netns import Namespace
-from testkit.outside import FIRST_HOST_PORT, MASQUERADING, Site
+from testkit.outside import CLIENT6, FIRST_HOST_PORT, Site
 from testkit.overlay import Node
-from testkit.routing import CLIENT
+from testkit.policy import task_document
+from testkit.routing import CLIENT, PRIVATE_PREFIX
 
 from .records import NEVER, App, History, Outage, Route, Task
 from .traffic import Traffic
@@ -19,15 +20,18 @@ RELAYING_NODES = (1, 2, 3, 4)
 UNRELIABLE_NODES = (1, 2, 3)
 INSIDE_CLIENT_NODE = 4
 PLAIN_NODE = 5  # has no lb.direct_return, so a task on it makes its VIP masquerade
+# A reset needs two retransmissions, 5 s apart, at the same last node. A change of the ranking can replace that node. Without this limit,
+# the intervals double, and a sender has only two such pairs before it gives up.
+MAX_RETRANSMISSION_MILLISECONDS = 6_000
 
 
 class SoakCluster:
     """`programs` has each node's daemon."""
 
-    def __init__(self, site: Site, traffic: Traffic, muster: pathlib.Path) -> None:
+    def __init__(self, site: Site, traffic: Traffic, muster: pathlib.Path, has_ipv6: bool) -> None:
         self.site, self.traffic = site, traffic
         # A deployment of "small" usually leaves a node without any task of that app.
-        self.apps = [App("large", True, 6), App("small", True, 2), App("masqueraded", False, 4)]
+        self.apps = [App("large", True, 6), App("small", True, 2, is_dual_stack=has_ipv6), App("masqueraded", False, 4)]
         self.programs = {node.number: muster for node in site.nodes}
         self.tasks: list[Task] = []  # without those that are being killed
         self.killing: list[Task] = []
@@ -36,16 +40,24 @@ class SoakCluster:
         self.entry_nodes: dict[App, Sequence[int]] = {}
         self.routes: dict[Route, Namespace] = {}
         self._ports = itertools.count(FIRST_HOST_PORT)
-        self._task_ports: dict[Task, int] = {}
 
     def start(self) -> None:
-        self.site.configure(self.node(PLAIN_NODE), MASQUERADING)
+        self.site.configure(self.node(PLAIN_NODE), self.site.lb.replace("direct_return = true", ""))
+        for number in UNRELIABLE_NODES:
+            path = self.node(number).config_path
+            path.write_text(path.read_text().replace("[mesos]", '[mesos]\nobserver = "no"'))
+        with contextlib.suppress(FileNotFoundError):  # before Linux 6.15
+            self.site.client.sysctl("net.ipv4.tcp_rto_max_ms", MAX_RETRANSMISSION_MILLISECONDS)
         self.site.start(self.programs[1])
         for app, number in itertools.product(self.apps, (1, 2)):
             self.launch(app, number)
         for app in self.apps:
             vip = self.site.wait_for_backends(app.name, 2)
             self.routes[Route(app, CLIENT, vip, is_outside=True)] = self.site.client
+            if app.is_dual_stack:
+                self.wait_for_backends(app)
+                vip6 = self.site.vip(self.node(1), app.name, is_ipv6=True)["address"].rpartition(":")[0].strip("[]")
+                self.routes[Route(app, CLIENT6, vip6, is_outside=True)] = self.site.client
             if app.has_direct_return:
                 inside = self.node(INSIDE_CLIENT_NODE)
                 self.routes[Route(app, inside.address, vip, is_outside=False)] = inside
@@ -70,20 +82,20 @@ class SoakCluster:
 
     # The daemons' reports. The test uses them to pace the changes, and compares them with the clients' results.
 
-    def _wait_for_vips(self, app: App, numbers: Sequence[int], what: str, holds: Callable[[Json], bool]) -> None:
+    def _wait_for_vips(self, app: App, numbers: Sequence[int], what: str, holds: Callable[[list[Json]], bool]) -> None:
         for number in self.live(numbers):
-            def report(node: Node = self.node(number)) -> Json:
-                return self.site.vip(node, app.name)
+            def report(node: Node = self.node(number)) -> list[Json]:
+                return [vip for vip in node.get("/v1/vips") if vip["vip"].startswith(f"{app.name}.") and (app.is_dual_stack or "[" not in vip["address"])]
 
             wait_until(lambda: holds(report()), f"{what} on node {number}", detail=report)
 
     def wait_for_backends(self, app: App) -> None:
         """Waits until every node's kernel uses exactly the serving tasks."""
-        expected = {f"{self.node(task.node).address}:{self._task_ports[task]}" for task in self.serving(app)}
+        expected = {(address, task.port) for task in self.serving(app) for address in task.addresses}
 
-        def has_backends(vip: Json) -> bool:
-            backends = vip.get("backend", [])
-            usable = {f"{one['ip']}:{one['port']}" for one in backends if one["state"] in ("in", "standby")}
+        def has_backends(vips: list[Json]) -> bool:
+            backends = [one for vip in vips for one in vip["backend"]]
+            usable = {(one["ip"], one["port"]) for one in backends if one["state"] in ("in", "standby")}
             return usable == expected and not any(one["pending"] for one in backends)
 
         self._wait_for_vips(app, self.live(), f"{app.name} has the backends {sorted(expected)}", has_backends)
@@ -92,18 +104,23 @@ class SoakCluster:
         if app.has_direct_return:
             is_direct = self.is_direct(app)
             self._wait_for_vips(app, RELAYING_NODES, f"{app.name} {'is direct' if is_direct else 'masquerades'}",
-                                lambda vip: (vip.get("direct_return", {}).get("mode") == "direct") == is_direct)
+                                lambda vips: {vip.get("direct_return", {}).get("mode") == "direct" for vip in vips} == {is_direct})
 
     # Tasks
 
     def launch(self, app: App, number: int) -> Task:
         if number == PLAIN_NODE and self.is_direct(app):
             app.fallbacks.append((self.traffic.now(), NEVER))
-        port = next(self._ports)
-        task = Task(f"{app.name}.{port}", app, number)
-        self._task_ports[task] = port
-        self.traffic.start_task(task, self.node(number), port)
-        self.site.report_host_task(self.node(number), app.name, port, "direct_return" if app.has_direct_return else "")
+        node, port, policy = self.node(number), next(self._ports), "direct_return" if app.has_direct_return else ""
+        task = Task(f"{app.name}.{port}", app, number, (node.address,), port)
+        if app.is_dual_stack:
+            container = self.site.add_container(node, PRIVATE_PREFIX)  # it outlives the task, as its responses must
+            task.addresses = container.address, container.address6
+            self.traffic.start_task(task, container)
+            self.site.report(task_document(task.id, number, list(task.addresses), {}), port, policy)
+        else:
+            self.traffic.start_task(task, node)
+            self.site.report_host_task(node, app.name, port, policy)
         self.tasks.append(task)
         return task
 
@@ -136,16 +153,20 @@ class SoakCluster:
         """Each app has its own route, so that masqueraded connections can outlast the changes for the other apps."""
         began_at = self.traffic.now()
         app.entry_changes.append((began_at, NEVER))
-        next_hops = " ".join(f"nexthop via {self.node(number).address}" for number in numbers)
-        self.site.router.ip(*(f"route replace {route.vip} {next_hops}" for route in self.routes if route.app is app and route.is_outside))
+        for vip in {route.vip for route in self.routes if route.app is app}:
+            gateways = [f"fd71::{number}" if ":" in vip else self.node(number).address for number in numbers]
+            self.site.router.ip(f"route replace {vip} " + " ".join(f"nexthop via {gateway}" for gateway in gateways))
         app.entry_changes[-1] = began_at, self.traffic.now()
         self.entry_nodes[app] = numbers
 
     def restart_daemon(self, number: int, has_crashed: bool) -> None:
+        """Waits for a publisher, because the node keeps its old ranking until then, like one whose daemon is down."""
+        node = self.node(number)
         if has_crashed:
-            self.node(number).kill()
-        self.site.restart(self.node(number), self.programs[number])
-        self.history.restarts.append((self.node(number).address, self.traffic.now()))
+            node.kill()
+        self.site.restart(node, self.programs[number])
+        self.history.restarts.append((node.address, self.traffic.now()))
+        wait_until(lambda: node.get("/v1/status")["gossip"].get("publisher"), f"node {number} knows the publisher")
 
     @contextlib.contextmanager
     def _outage(self, number: int) -> Iterator[None]:

@@ -4,9 +4,10 @@ import collections
 from collections.abc import Sequence
 
 from .records import NEVER, Connection, History, Outage, Period, Role, Task, overlaps
-from .traffic import RECORDED_PAUSE_SECONDS, RESET
+from .traffic import RESET
 
 STALL_SECONDS = 5
+MAX_MESSAGE_GAP_SECONDS = 4  # on a busy machine, a working connection can pause for this long before an interruption begins
 RESET_SECONDS = 20  # the manual's limit from Mesos's report to a daemon's reset
 # A task's count is binomial, with a standard deviation below 10. A fair run exceeds this tolerance less than once in a million tasks.
 SAMPLES_PER_TASK, SHARE_TOLERANCE = 100, 0.55
@@ -23,14 +24,14 @@ UNEVEN = "the tasks' shares are uneven"
 def trouble_began_at(connection: Connection) -> float:
     """Returns the latest time at which the cause of the connection's failure can have occurred."""
     if connection.pauses and connection.pauses[-1][1] >= connection.progress_at:
-        return connection.pauses[-1][0] + RECORDED_PAUSE_SECONDS
+        return min(connection.pauses[-1][0] + MAX_MESSAGE_GAP_SECONDS, connection.ended_at)
     return connection.ended_at
 
 
 def is_stall(connection: Connection, pause: Period, outages: Sequence[Outage]) -> bool:
     """A response must also keep arriving after its task has exited."""
     task, (start, end) = connection.task, pause
-    began_by = start + RECORDED_PAUSE_SECONDS
+    began_by = start + MAX_MESSAGE_GAP_SECONDS
     if connection.has_moved(began_by):
         return False
     if task:
@@ -53,10 +54,12 @@ def judge_lost(connection: Connection, task: Task, history: History) -> str:
         return RESET_EARLY
     if connection.role is not Role.SENDER or connection.is_closing or connection.error == RESET:
         return ""
+    if connection.route.is_outside and not connection.is_masqueraded():
+        return NOT_RESET
     # The node that has translated the VIP resets the client, unless its daemon restarts first; see lb/README.md.
-    translator = connection.source if connection.is_masqueraded() or not connection.route.is_outside else None
-    has_restarted = any(address == translator and 0 <= at - task.reported_lost_at < RESET_SECONDS for address, at in history.restarts)
-    return "" if has_restarted else NOT_RESET
+    restarted = {address for address, at in history.restarts if 0 <= at - task.reported_lost_at < RESET_SECONDS}
+    is_translator_unknown = task.app.is_dual_stack  # a container sees the node's address in the overlay
+    return "" if connection.source in restarted or (restarted and is_translator_unknown) else NOT_RESET
 
 
 def judge(connection: Connection, history: History) -> str:

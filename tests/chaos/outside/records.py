@@ -26,6 +26,7 @@ class App:
     name: str
     has_direct_return: bool
     max_tasks: int
+    is_dual_stack: bool = False  # its tasks are overlay containers, because a Mesos agent has only one address
     entry_changes: list[Period] = dataclasses.field(default_factory=list)
     fallbacks: list[Period] = dataclasses.field(default_factory=list)  # while a task is on a node without lb.direct_return
 
@@ -35,6 +36,8 @@ class Task:
     id: str
     app: App
     node: int
+    addresses: tuple[str, ...] = ()
+    port: int = 0
     is_drained: bool = False
     stopped_at: float = NEVER
     lost_at: float = NEVER

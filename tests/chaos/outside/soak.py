@@ -23,7 +23,7 @@ WRONG_SOURCE = "the tasks do not see the client, although the nodes report direc
 
 
 class Soak:
-    """`journal` receives the changes, the violations, and the conntrack entries of stalled connections."""
+    """`journal` receives the changes, the violations, and the conntrack entries of failing connections."""
 
     def __init__(self, cluster: SoakCluster, journal: TextIO) -> None:
         self._cluster, self._traffic, self._journal = cluster, cluster.traffic, journal
@@ -69,11 +69,13 @@ class Soak:
             connection = self._traffic.finished.get()
             if invariant := invariants.judge(connection, self._cluster.history):
                 self._fail(invariant, connection)
+                self._snapshot(connection)
             elif connection.error or connection.pauses:
                 self.log(f"allowed: {connection}")
             self._count(connection)
         for connection in self._pending():
-            self._snapshot_if_stalled(connection)
+            if invariants.is_stall(connection, (connection.progress_at, self._traffic.now()), self._cluster.history.outages):
+                self._snapshot(connection)
 
     def _count(self, connection: Connection) -> None:
         """Shows which situations a run has covered."""
@@ -86,13 +88,11 @@ class Soak:
         elif task and task.stopped_at < connection.ended_at and connection.role is Role.LATE_READER and not connection.error:
             self.counts[f"{path} responses read after the task's exit"] += 1
 
-    def _snapshot_if_stalled(self, connection: Connection) -> None:
-        now = self._traffic.now()
-        if (not invariants.is_stall(connection, (connection.progress_at, now), self._cluster.history.outages)
-                or connection in self._snapshots or len(self._snapshots) >= MAX_SNAPSHOTS):
+    def _snapshot(self, connection: Connection) -> None:
+        if connection in self._snapshots or len(self._snapshots) >= MAX_SNAPSHOTS:
             return
         self._snapshots.add(connection)
-        self.log(f"stalled: {connection}")
+        self.log(f"conntrack entries of: {connection}")
         for node in self._cluster.site.nodes:
             entries = node.run("conntrack", "-L", "-p", "tcp", "-d", connection.route.vip, "--sport", connection.port).stdout
             for entry in entries.splitlines():

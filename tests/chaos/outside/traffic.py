@@ -18,8 +18,7 @@ from .records import NEVER, Connection, Role, Route, Task
 
 TICK_SECONDS = 0.25
 RECORDED_PAUSE_SECONDS = 1.5
-# A lost node's sender retransmits after about 13 and 26 s, and needs at most these two segments for its reset.
-GIVE_UP_SECONDS = 40
+GIVE_UP_SECONDS = 40  # without progress; twice the time in which a daemon resets a dead task's clients
 TIMEOUT, RESET = "timeout", "reset"
 RESET_ERRORS = errno.ECONNRESET, errno.EPIPE, errno.ENOTCONN, errno.ECONNABORTED  # the last is for a socket that its daemon has destroyed
 
@@ -81,9 +80,9 @@ class Traffic(EventLoop):
 
     # Servers
 
-    def start_task(self, task: Task, host: Namespace, port: int) -> None:
+    def start_task(self, task: Task, host: Namespace) -> None:
         with host.entered():
-            listener = socket.create_server(("", port), family=socket.AF_INET6, dualstack_ipv6=True, backlog=1024)
+            listener = socket.create_server(("", task.port), family=socket.AF_INET6, dualstack_ipv6=True, backlog=1024)
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SERVER_BUFFER_BYTES)
         listener.setblocking(False)
         self._listeners[task] = listener
