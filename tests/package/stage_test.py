@@ -52,6 +52,13 @@ def test_failure_in_the_background_fails_its_stage(project, stage, program, argu
     assert "the cause" in done.stdout
 
 
+@pytest.mark.parametrize("program", ["tests/operations/run", "tests/without-installation"], ids=["operations", "soak"])
+def test_failure_of_either_concurrent_test_fails_the_stage_operations(project, program):
+    write_stub(project / program, "echo the cause; exit 1")
+    done = run(project / "tests/stage", "operations")
+    assert done.returncode == 1 and "the cause" in done.stdout
+
+
 def test_interrupt_ends_the_background_work(project):
     write_stub(project / "tests/lint", "echo $$ >pid.new; mv pid.new pid; exec sleep 300")
     with background("env", "--default-signal=INT", project / "tests/stage", "ci", stdout=subprocess.PIPE) as stage:
