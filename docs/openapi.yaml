@@ -223,18 +223,7 @@ paths:
             application/json:
               schema:
                 type: array
-                items:
-                  type: object
-                  required: [targets, labels]
-                  properties:
-                    targets:
-                      type: array
-                      items: {type: string}
-                      description: The port's first endpoint, IPv4 if there is one.
-                    labels:
-                      type: object
-                      additionalProperties: {type: string}
-                      description: "`__meta_muster_` plus `app`, `task`, `framework`, `port_name`, `agent`, `zone` and `health`."
+                items: {$ref: "#/components/schemas/PrometheusTarget"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/ProtocolError"}
 
@@ -1601,6 +1590,20 @@ components:
         id:
           description: ID of the VIP; present only in `open` of an incremental response.
           type: integer
+
+    PrometheusTarget:
+      description: One TCP port of a task.
+      type: object
+      required: [targets, labels]
+      properties:
+        targets:
+          type: array
+          items: {type: string}
+          description: The port's first endpoint, IPv4 if there is one.
+        labels:
+          type: object
+          additionalProperties: {type: string}
+          description: "`__meta_muster_` plus `app`, `task`, `framework`, `port_name`, `agent`, `zone` and `health`."
 
     BalancingState:
       description: The state of a backend in the load balancer.

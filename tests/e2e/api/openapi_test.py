@@ -398,7 +398,7 @@ def missing_state(api):
     api.configure_node_3(MINIMAL_CONFIG.format(master="127.0.0.1:5050", dns="true"))  # nothing listens on this port of node 3
     for target in ("/healthz", "/v1/status"):
         api.expect(200, target, node=3)
-    for target in ("/readyz", "/v1/vips", "/v1/tasks", "/v1/records", "/v1/edge", "/v1/arrived?app=web", "/v1/connections?app=web",
+    for target in ("/readyz", "/v1/vips", "/v1/tasks", "/v1/prometheus", "/v1/records", "/v1/edge", "/v1/arrived?app=web", "/v1/connections?app=web",
                    "/v1/calls", "/v1/policy", f"{VERDICTS}&from=web", "/v1/enumerate", "/v1/axfr", "/v1/apps", "/v1/diagnosis/app?app=web",
                    "/v1/diagnosis/vips?vip=web", *LOOKUPS):
         api.expect(503, target, *JSON, node=3)

@@ -42,7 +42,7 @@ class Site:
     def __init__(self, directory, stack):
         self.node = stack.enter_context(single_node(directory))
         program, lb_keys = stack.enter_context(daemon_program(directory))
-        self.node.command[0] = str(program)
+        self.node.command[:1] = ["unshare", "--mount", str(program)]  # it mounts file systems for the bpf driver
         stack.callback(self.node.stop)
         self.base = f'mesos.poll_interval = "1s"\nlb.driver = "{DRIVER}"\n' + (f"lb.{lb_keys}" if lb_keys else "")
         ip("address add 10.2.0.54/24 dev eth0", "route add local 10.88.0.0/16 dev lo")
