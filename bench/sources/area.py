@@ -53,7 +53,7 @@ def entry(number: int, backends: list[str]) -> str:
 class Site:
     def __init__(self, bench: Any, stack: contextlib.ExitStack) -> None:
         self.entries = bench.size(ENTRIES, 5)
-        self.cluster = stack.enter_context(Cluster([], nodes=OTHER, config='[dns.zones]\n"example" = ["10.88.0.53"]\n', build=bench.build_dir))
+        self.cluster = stack.enter_context(Cluster(nodes=OTHER, config='[dns.zones]\n"example" = ["10.88.0.53"]\n', build=bench.build_dir))
         host = stack.enter_context(platform(self.cluster))
         self.dns = stack.enter_context(ZoneServer(self.cluster.directory, "10.88.0.53", "example", TTL, host.entered))
         self.servers = stack.enter_context(Backends(host))
@@ -67,7 +67,7 @@ class Site:
         declare(self.cluster, "".join(entry(number, one) for number, one in enumerate(backends)), DECLARING)
 
         def is_applied(node: int) -> bool:
-            rows = [row for vip in self.cluster.get(node, "/v1/vips") for row in vip["backend"]]
+            rows = [row for vip in self.cluster.get(node, "/v1/vips") if vip["vip"].startswith("app") for row in vip["backend"]]
             return len(rows) == self.entries * BACKENDS and all(("source" in row) == by_name and not row["pending"] for row in rows)
 
         wait_until(lambda: all(map(is_applied, self.cluster.nodes)), "all nodes have the backends", interval=1)
@@ -116,7 +116,10 @@ def delay_row(bench: Any, site: Site) -> Any:
 
 def cost_rows(bench: Any, site: Site) -> list[Any]:
     seconds = bench.size(30, 1)  # includes one reconciliation of the kernel
-    declaring, other, baseline, updates = [], [], [], 0.0
+    declaring: list[float] = []
+    other: list[float] = []
+    baseline: list[float] = []
+    updates = 0.0
     for _ in range(bench.rounds):
         for by_name in (False, True):
             site.declare(by_name)
