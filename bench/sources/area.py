@@ -6,8 +6,8 @@ queries it through its own forwarder.
 Delay: a record changes at a random moment. The time runs until a client on each node has reached the new backend. The ratio is the longest
 delay divided by the TTL plus one second.
 
-Cost: 200 entries have 50 backends each, and no record changes. The figures are the CPU time, the bytes of replicated records and the kernel
-updates. For the fourth node, the baseline is the same cluster with the same backends as literal addresses, in alternating windows.
+Cost: 200 entries have 50 backends each, and no record changes. The figures are the CPU time, the gossip traffic and the kernel
+updates. The baseline is the same cluster with the same backends as literal addresses, in alternating windows.
 
 Prometheus: requests for /v1/prometheus and /v1/tasks alternate. The figure is the daemon's CPU time.
 """
@@ -29,13 +29,13 @@ from testkit.sources import Backends, Endpoint, ZoneServer, request_once, servic
 
 Row: Any = None  # set by bench/run
 PROMETHEUS_ROWS = {"sources.prometheus-100": 100, "sources.prometheus-100000": 100_000}  # tasks
-COST_ROWS = ["sources.declaring-cpu", "sources.other-cpu", "sources.updates"]
+COST_ROWS = ["sources.declaring-cpu", "sources.other-cpu", "sources.gossip", "sources.updates"]
 ROWS = ["sources.delay", *COST_ROWS, *PROMETHEUS_ROWS]
 TTL, ENTRIES, BACKENDS = 5, 200, 50
 DECLARING, OTHER = (1, 2, 3), 4
-MAX_CPU_SHARE = 0.05
+MAX_CPU_PERCENT = 5
 NOISE = 1.1  # two windows with the same work differ by a few percent
-UPDATE_METRICS = ("muster_lb_applied_changes_total", "muster_gossip_sync_bytes_total")
+COUNTERS = {"updates": "muster_lb_applied_changes_total", "gossip": 'muster_gossip_sync_bytes_total|muster_gossip_datagram_bytes_total{direction="sent"}'}
 
 
 def service(number: int) -> str:
@@ -72,17 +72,19 @@ class Site:
 
         wait_until(lambda: all(map(is_applied, self.cluster.nodes)), "all nodes have the backends", interval=1)
 
-    def cpu_seconds(self, node: int) -> float:
-        return process_cpu_seconds(self.cluster.daemon_pid(node))
+    def counters(self) -> dict[str, float]:
+        scrapes = "".join(self.cluster.scrape(node) for node in self.cluster.nodes)
+        return {key: sum(map(float, re.findall(rf"^(?:{series}) (\S+)", scrapes, re.M))) for key, series in COUNTERS.items()}
 
-    def updates(self) -> float:
-        scrapes = [self.cluster.scrape(node) for node in self.cluster.nodes]
-        return sum(float(value) for scrape in scrapes for name in UPDATE_METRICS for value in re.findall(rf"^{name} (\S+)", scrape, re.M))
-
-    def cpu_shares(self, seconds: float) -> dict[int, float]:
-        before = {node: self.cpu_seconds(node) for node in self.cluster.nodes}
+    def measure(self, seconds: float) -> dict[str, float]:
+        """Returns the increase of COUNTERS on all nodes, and the CPU percentage of the busiest declaring node and of the other node."""
+        pids = {node: self.cluster.daemon_pid(node) for node in self.cluster.nodes}
+        counters = self.counters()
+        cpu = {node: process_cpu_seconds(pid) for node, pid in pids.items()}
         time.sleep(seconds)
-        return {node: (self.cpu_seconds(node) - before[node]) / seconds for node in self.cluster.nodes}
+        percent = {node: 100 * (process_cpu_seconds(pid) - cpu[node]) / seconds for node, pid in pids.items()}
+        return ({key: value - counters[key] for key, value in self.counters().items()}
+                | {"declaring": max(percent[node] for node in DECLARING), "other": percent[OTHER]})
 
     def delay_of_change(self, backend: Endpoint) -> float:
         vip, waiting = vip_endpoint(self.cluster, "app0.marathon"), set(self.cluster.nodes)
@@ -116,26 +118,27 @@ def delay_row(bench: Any, site: Site) -> Any:
 
 def cost_rows(bench: Any, site: Site) -> list[Any]:
     seconds = bench.size(30, 1)  # includes one reconciliation of the kernel
-    declaring: list[float] = []
-    other: list[float] = []
-    baseline: list[float] = []
-    updates = 0.0
+    windows: dict[bool, list[dict[str, float]]] = {False: [], True: []}  # by whether the backends come from DNS
     for _ in range(bench.rounds):
-        for by_name in (False, True):
+        for by_name, samples in windows.items():
             site.declare(by_name)
             time.sleep(bench.size(2 * TTL, 0))  # the nodes save their state
-            before = site.updates()
-            shares = site.cpu_shares(seconds)
-            if by_name:
-                updates += site.updates() - before
-                declaring.append(max(shares[node] for node in DECLARING))
-            (other if by_name else baseline).append(shares[OTHER])
-    ratios = verdict.ratios(other, baseline)
-    return [Row("sources.declaring-cpu", "CPU of a declaring node", f"{100 * statistics.median(declaring):.2f} %", f"{100 * MAX_CPU_SHARE:g} %",
-                statistics.median(declaring) / MAX_CPU_SHARE, 1, samples=[share / MAX_CPU_SHARE for share in declaring]),
-            Row("sources.other-cpu", "CPU of another node", f"{100 * statistics.median(other):.2f} %", f"{100 * statistics.median(baseline):.2f} %",
-                statistics.median(ratios), NOISE, baseline="Literal addresses", samples=ratios),
-            Row("sources.updates", "kernel updates and replicated bytes", f"{updates:g}", "0", updates, 0)]
+            samples.append(site.measure(seconds))
+
+    def series(key: str, by_name: bool = True) -> list[float]:
+        return [window[key] for window in windows[by_name]]
+
+    def compared(row_id: str, figure: str, key: str, form: str) -> Any:
+        ratios = verdict.ratios(series(key), series(key, False))
+        own, peer = (form.format(statistics.median(series(key, by_name))) for by_name in (True, False))
+        return Row(row_id, figure, own, peer, statistics.median(ratios), NOISE, baseline="Literal addresses", samples=ratios)
+
+    cpu, updates = statistics.median(series("declaring")), sum(series("updates"))
+    return [Row("sources.declaring-cpu", "CPU of a declaring node", f"{cpu:.2f} %", f"{MAX_CPU_PERCENT} %", cpu / MAX_CPU_PERCENT, 1,
+                samples=[percent / MAX_CPU_PERCENT for percent in series("declaring")]),
+            compared("sources.other-cpu", "CPU of another node", "other", "{:.2f} %"),
+            compared("sources.gossip", "gossip traffic in 30 s", "gossip", "{:,.0f} B"),
+            Row("sources.updates", "kernel updates", f"{updates:g}", "0", updates, 0)]
 
 
 def prometheus_row(bench: Any, row_id: str, tasks: int) -> Any:
