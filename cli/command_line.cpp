@@ -402,7 +402,8 @@ class CommandTable {
     auto drained =
         add_client("drained",
                    "Wait until no node has connections to the given tasks\n"
-                   "Warns if a task still receives new connections; `muster drain` stops them.",
+                   "Warns if a task still receives new connections; `muster drain` stops them.\n"
+                   "With `--node`, also waits until every task of the node is drained.",
                    {"drained web.instance-1 --timeout 90s"});
     drained.tasks_or_node(given_.wait.what);
     drained.timeout();

@@ -62,19 +62,17 @@ bool is_in_framework(const api::Task& task, const std::string& framework) {
   return framework.empty() || task.framework == framework || task.framework_id == framework;
 }
 
-Result<std::vector<SelectedTask>, AskError> select_tasks(const Target& target,
-                                                         const DrainOptions& options) {
+Result<std::vector<SelectedTask>, AskError> select_tasks(const DrainOptions& options,
+                                                         const api::Tasks& node_tasks) {
   std::vector<SelectedTask> selected;
   if (options.node.empty()) {
     for (const std::string& id : options.tasks) selected.push_back({id, options.framework});
     return selected;
   }
-  const auto tasks = fetch_node_tasks(target, options.node);
-  if (!tasks) return tasks.error();
-  for (const api::Task& task : *tasks) {
+  for (const api::Task& task : node_tasks) {
     if (is_in_framework(task, options.framework)) selected.push_back({task.id, task.framework_id});
   }
-  if (selected.empty() && !tasks->empty()) {
+  if (selected.empty() && !node_tasks.empty()) {
     return AskError{"no task of " + options.framework + " runs on " + options.node +
                     "; `muster tasks` lists the frameworks"};
   }
@@ -137,7 +135,11 @@ void warn_about_unserved_apps(const Target& target, const std::vector<SelectedTa
 }
 
 int set_tasks_drained(const Target& target, const DrainOptions& options, bool drained) {
-  const auto selected = select_tasks(target, options);
+  Result<NodeTasks, AskError> node = NodeTasks{};
+  if (!options.node.empty()) node = NodeTaskReader{target, options.node}.fetch();
+  if (!node) return complain(target, node.error());
+  if (drained && node->is_unreachable) return complain_about_unreachable_node(options.node);
+  const auto selected = select_tasks(options, node->tasks);
   if (!selected) return complain(target, selected.error());
   boost::json::array responses;
   std::vector<SelectedTask> changed;

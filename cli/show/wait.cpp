@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <functional>
-#include <span>
+#include <set>
 #include <thread>
 
 #include "api/queries.hpp"
@@ -24,8 +24,6 @@ constexpr std::size_t kMaxListedNodes = 10;
 constexpr Duration kMinRequestTime{1'000};
 /// After the deadline has cut off a request, /healthz shows whether the daemon responds at all.
 constexpr Duration kLivenessTimeout{500};
-/// The daemon accepts 8 KB of headers, and counts the connections of 200 backends per request.
-constexpr std::size_t kTasksPerRequest = 25;
 
 /// Sends a request, and waits at most the given time for its response.
 using PollRequest = std::function<Result<boost::json::value, AskError>(Duration)>;
@@ -42,7 +40,7 @@ struct PollResult {
 /// responded, only a client error ends the wait early, because the daemon may be restarting.
 /// `on_retry` receives each result after which the wait continues.
 PollResult poll_until(const Target& target, const PollRequest& request, Duration timeout,
-                      bool (*condition)(const boost::json::value&),
+                      const std::function<bool(const boost::json::value&)>& condition,
                       const std::function<void(const PollResult&)>& on_retry = {}) {
   PollResult result;
   const TimePoint start = Clock::now();
@@ -105,42 +103,6 @@ void print_wait_progress(const PollResult& result, std::string& previous) {
   std::fprintf(stderr, "waiting: %s\n", printable(reason).c_str());
 }
 
-std::string connections_path(std::span<const std::string> tasks) {
-  return "/v1/connections?task=" + escaped(join(tasks, ","));
-}
-
-void add_connections(api::Connections& sum, const api::Connections& part) {
-  sum.open += part.open;
-  sum.complete = sum.complete && part.complete;
-  sum.backends.insert(sum.backends.end(), part.backends.begin(), part.backends.end());
-  sum.receiving.insert(sum.receiving.end(), part.receiving.begin(), part.receiving.end());
-  for (const api::NodeConnections& node : part.nodes) {
-    const auto known = std::ranges::find(sum.nodes, node.address, &api::NodeConnections::address);
-    if (known == sum.nodes.end()) {
-      sum.nodes.push_back(node);
-      continue;
-    }
-    known->open += node.open;
-    if (known->why.empty()) known->why = node.why;
-  }
-}
-
-/// Sums up the connections of any number of tasks.
-Result<boost::json::value, AskError> ask_connections_in_batches(const Target& target,
-                                                                std::span<const std::string> tasks,
-                                                                Duration limit) {
-  api::Connections sum;
-  sum.complete = true;
-  while (!tasks.empty()) {
-    const std::size_t count = std::min(tasks.size(), kTasksPerRequest);
-    const auto response = ask_daemon(target, connections_path(tasks.first(count)), limit);
-    if (!response) return response.error();
-    add_connections(sum, api::from_json<api::Connections>(*response));
-    tasks = tasks.subspan(count);
-  }
-  return api::to_json(sum);
-}
-
 bool has_arrived(const boost::json::value& response) {
   return api::from_json<api::Rollout>(response).arrived;
 }
@@ -148,6 +110,58 @@ bool has_arrived(const boost::json::value& response) {
 bool has_drained(const boost::json::value& response) {
   const auto connections = api::from_json<api::Connections>(response);
   return connections.complete && connections.open == 0;
+}
+
+void warn_about_receiving_task(const api::ReceivingTask& task) {
+  complain(task.task + " still receives new connections: " + task.why);
+}
+
+/// Prints the last result of `muster drained`, and returns the exit status.
+int report_connections(const Target& target, const PollResult& result) {
+  if (const auto& error = result.error) {
+    return complain(error->status == kHttpNotFound ? error->said : error->line);
+  }
+  if (target.json) print_json(result.response);
+  const auto connections = api::from_json<api::Connections>(result.response);
+  std::ranges::for_each(connections.receiving, warn_about_receiving_task);
+  const std::string after = " after " + span(result.seconds);
+  if (result.satisfied) {
+    const char* const outcome = connections.receiving.empty() ? "drained" : "no open connections";
+    if (!target.json) print(outcome + after + '\n');
+    return kGood;
+  }
+  if (has_drained(result.response)) return complain("not drained" + after, kTrouble);
+  const std::string nodes = join(connections.nodes, "; ", [](const api::NodeConnections& node) {
+    return node.address + ' ' + (node.why.empty() ? "has " + std::to_string(node.open) : node.why);
+  });
+  const std::string open = connections.open == 0
+                               ? "connections may still be open"
+                               : plural(connections.open, "connection") + " still open";
+  return complain(open + after + (nodes.empty() ? "" : ": " + nodes), kTrouble);
+}
+
+/// Unlike a wait for given tasks, this also continues while a task receives new connections.
+int wait_for_drained_node(const Target& target, const WaitOptions& options) {
+  NodeConnectionCounter counter{target, options.node};
+  const auto request = [&counter](Duration limit) -> Result<boost::json::value, AskError> {
+    const auto connections = counter.count(limit);
+    if (!connections) return connections.error();
+    return api::to_json(*connections);
+  };
+  const auto is_over = [&counter](const boost::json::value& response) {
+    return counter.is_unreachable() || is_idle(api::from_json<api::Connections>(response));
+  };
+  std::set<std::string> reported;
+  const auto report_new_tasks = [&](const PollResult& pending) {
+    for (const auto& task : api::from_json<api::Connections>(pending.response).receiving) {
+      if (!target.json && reported.insert(task.task).second) warn_about_receiving_task(task);
+    }
+  };
+  const PollResult result =
+      poll_until(target, request, std::chrono::seconds{options.seconds}, is_over, report_new_tasks);
+  if (counter.is_unreachable()) return complain_about_unreachable_node(options.node);
+  if (result.error && !result.responded) return complain(target, *result.error);
+  return report_connections(target, result);
 }
 
 }  // namespace
@@ -185,39 +199,12 @@ int wait(const Target& target, const WaitOptions& options) {
 }
 
 int drained(const Target& target, const WaitOptions& options) {
-  std::vector<std::string> node_task_ids;
-  if (!options.node.empty()) {
-    const auto tasks = fetch_node_tasks(target, options.node);
-    if (!tasks) return complain(target, tasks.error());
-    for (const api::Task& task : *tasks) node_task_ids.push_back(task.id);
-  }
+  if (!options.node.empty()) return wait_for_drained_node(target, options);
   const auto request = [&](Duration limit) {
-    return options.node.empty() ? ask_daemon(target, connections_path(options.what), limit)
-                                : ask_connections_in_batches(target, node_task_ids, limit);
+    return ask_daemon(target, connections_path(options.what), limit);
   };
-  const PollResult result =
-      poll_until(target, request, std::chrono::seconds{options.seconds}, has_drained);
-  if (const auto& error = result.error) {
-    return complain(error->status == kHttpNotFound ? error->said : error->line);
-  }
-  if (target.json) print_json(result.response);
-  const auto connections = api::from_json<api::Connections>(result.response);
-  for (const api::ReceivingTask& task : connections.receiving) {
-    complain(task.task + " still receives new connections: " + task.why);
-  }
-  const std::string after = " after " + span(result.seconds);
-  if (result.satisfied) {
-    const char* const outcome = connections.receiving.empty() ? "drained" : "no open connections";
-    if (!target.json) print(outcome + after + '\n');
-    return kGood;
-  }
-  const std::string nodes = join(connections.nodes, "; ", [](const api::NodeConnections& node) {
-    return node.address + ' ' + (node.why.empty() ? "has " + std::to_string(node.open) : node.why);
-  });
-  const std::string open = connections.open == 0
-                               ? "connections may still be open"
-                               : plural(connections.open, "connection") + " still open";
-  return complain(open + after + (nodes.empty() ? "" : ": " + nodes), kTrouble);
+  return report_connections(
+      target, poll_until(target, request, std::chrono::seconds{options.seconds}, has_drained));
 }
 
 }  // namespace muster::cli

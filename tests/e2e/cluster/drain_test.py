@@ -5,7 +5,7 @@ import json
 import pytest
 
 from testkit import mentions, wait_until
-from testkit.cluster import WEB_URL, Cluster
+from testkit.cluster import WEB_URL, Cluster, app
 
 SOCKET = "/run/muster/control.sock"  # each node has a private /run
 SUCCESS, FAILURE, PROBLEM = 0, 1, 3
@@ -99,6 +99,41 @@ def test_drain_of_nodes_warns_only_when_the_last_task_is_drained(cluster, task):
         warnings = [drain_node("undrain", node) for node in cluster.nodes]
     assert warnings == [""] * 3
     cluster.wait_for_backends(3)
+
+
+def test_drained_node_fails_for_a_task_that_started_after_the_drain(cluster, task):
+    def node_tasks():
+        return {one["id"] for one in cluster.get(1, "/v1/tasks?node=10.66.0.3")}
+
+    drained = node_tasks()
+    try:
+        assert cluster.muster(1, "drain", "--node", "10.66.0.3", "--socket", SOCKET).returncode == SUCCESS
+        cluster.dev("scale", "/web", 6)
+        cluster.wait_for_backends(5)
+        done = cluster.muster(1, "drained", "--node", "10.66.0.3", "--timeout", "0")
+        new, = node_tasks() - drained
+        assert done.returncode == PROBLEM and mentions(done.stderr, new), done
+    finally:
+        cluster.muster(1, "undrain", "--node", "10.66.0.3", "--socket", SOCKET)
+        cluster.scale_web(3)
+
+
+def test_unreachable_node_can_be_drained_only_while_its_tasks_are_listed():
+    def node_command(command):
+        return cluster.muster(1, command, "--node", "10.66.0.3", *(("--timeout", "60s") if command == "drained" else ("--socket", SOCKET)))
+
+    with Cluster([app(unreachableStrategy={"inactiveAfterSeconds": 300, "expungeAfterSeconds": 600})]) as cluster:
+        cluster.wait_for_members()
+        cluster.wait_for_backends(3)
+        with cluster.disconnected(3):
+            wait_until(lambda: "host_down" in [one["status"] for one in cluster.get(1, "/v1/nodes")["nodes"]], "node 3 is down")
+            wait_until(lambda: node_command("drain").returncode == SUCCESS, "the listed task is drained")
+            wait_until(lambda: node_command("drained").returncode == SUCCESS, "the listed task has no connections")
+            cluster.inject_faults("10.66.0.250:5050", {"fault": "agent", "act": "unreachable", "node": 3})
+            wait_until(lambda: cluster.get(1, "/v1/tasks?node=10.66.0.3") == [], "Mesos has lost the task")
+            assert [node_command(command).returncode for command in ("drain", "drained", "undrain")] == [PROBLEM, PROBLEM, SUCCESS]
+        cluster.inject_faults("10.66.0.250:5050", {"fault": "agent", "act": "return", "node": 3})
+        assert [one["exclusion"] for one in wait_until(lambda: cluster.get(1, "/v1/tasks?node=10.66.0.3"))] == ["drained"]
 
 
 def test_drain_survives_a_publisher_change_and_a_restart_until_undrain(cluster, drained_task):
