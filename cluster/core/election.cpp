@@ -89,8 +89,10 @@ Role Election::decide(std::span<const Member> members, bool reach, TimePoint now
     const bool publishes = says(member, kRoleKey, to_string(Role::publisher));
     (publishes ? field.publishers : field.others).push_back(other);
   }
-  if (!field.publishers.empty() && field.publishers.front().member->id != editor_ &&
-      role_ != Role::publisher) {
+  // A stalled publisher briefly reappears next to its successor, which is no further election.
+  const bool editor_remains = std::ranges::any_of(
+      field.publishers, [this](const Field::Other& other) { return other.member->id == editor_; });
+  if (!field.publishers.empty() && !editor_remains && role_ != Role::publisher) {
     editor_ = field.publishers.front().member->id;
     elections_.push_back(now);
   }

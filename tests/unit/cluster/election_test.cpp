@@ -72,6 +72,7 @@ class Room {
     return found.front();
   }
   void kill(const NodeId& id) { member(id).status = MemberStatus::daemon_down; }
+  void resume(const NodeId& id) { member(id).status = MemberStatus::alive; }
   void cut_from_masters(const NodeId& id) { unreached_.insert(id); }
   Election& at(const NodeId& id) { return nodes_.at(id); }
 
@@ -201,6 +202,30 @@ TEST_CASE("publishers that die one after the other are not replaced without end"
   CHECK(elected == Election::kBurst);
   room.pass(Election::kPause);
   CHECK(room.with(Role::publisher).size() == 1);
+}
+
+TEST_CASE("the stall of a publisher counts as one election, in any order of the IDs") {
+  std::set<bool> orders;
+  for (unsigned size = 3; size < 12; ++size) {
+    CAPTURE(size);
+    Room room{size};
+    room.pass(Election::kPause + 3s);
+    const NodeId stalled = room.publisher();
+    room.kill(stalled);
+    room.pass(2s);
+    const NodeId successor = room.publisher();
+    orders.insert(stalled < successor);
+    room.resume(stalled);
+    room.pass(500ms);
+    room.at(stalled).superseded();
+    room.pass(7s);
+    for (unsigned election = 2; election <= Election::kBurst + 1; ++election) {
+      room.kill(room.publisher());
+      room.pass(500ms);
+      REQUIRE(room.with(Role::publisher).size() == (election <= Election::kBurst ? 1 : 0));
+    }
+  }
+  CHECK(orders.size() == 2);
 }
 
 TEST_CASE("who is superseded does not strike back before it has heard who did it") {
