@@ -274,7 +274,7 @@ paths:
           schema: {type: string}
         - name: probe
           in: query
-          description: With `true`, the daemon first opens a TCP connection to up to 32 backends. This takes up to 4.5 s.
+          description: With `true`, the daemon first opens a TCP connection to up to 32 backends. This takes up to 5 s.
           schema: {type: boolean}
       responses:
         "200":
@@ -305,7 +305,7 @@ paths:
           schema: {type: string}
         - name: probe
           in: query
-          description: With `true`, the daemon first opens a TCP connection to up to 32 backends. This takes up to 4.5 s.
+          description: With `true`, the daemon first opens a TCP connection to up to 32 backends. This takes up to 5 s.
           schema: {type: boolean}
       responses:
         "200":
@@ -606,6 +606,7 @@ paths:
       operationId: testConnectivity
       tags: [Cluster-wide queries]
       summary: Test connectivity between nodes
+      description: A test starts at most every 5 s. A request waits for the next one, and gets its result within 45 s.
       parameters:
         - name: unprotected
           in: query

@@ -8,6 +8,7 @@ muster_pytest("cli: help, options and output against a stub daemon" e2e/cli/cli_
 muster_pytest("cli: drains of nodes, followed events, progress and label checks" e2e/cli/daily_commands_test.py LABELS unit TIMEOUT 120)
 muster_pytest("cli: the Ansible role decides when to restart Docker" e2e/cli/docker_restart_test.py LABELS unit TIMEOUT 300)
 muster_pytest("cli: commands, metrics and the manual's examples on a cluster" e2e/cli/client_test.py TIMEOUT 500)
+muster_pytest("cli: probes are new and limited, and a frozen task is no firewall" e2e/cli/connectivity_test.py LABELS e2e extended TIMEOUT 600)
 muster_pytest("cli: responses, command output and metrics match their recordings" e2e/api/recorded_output_test.py TIMEOUT 500)
 muster_pytest("runbook: the first command of each section shows the cause" e2e/docs/runbook_test.py)
 set(quick_rows "closed-everywhere or basic-gossip-key or table_covers")

@@ -6,7 +6,7 @@
 namespace muster::cli {
 namespace {
 
-constexpr Duration kConnectivityTimeout{20'000};  // the nodes' probes take several seconds
+constexpr Duration kConnectivityTimeout{45'000};  // exceeds the daemon's limit for all rounds
 
 std::string show_connectivity(const api::Connectivity& test) {
   Rows rows{{"FROM", "TO", "CHECK", "ERROR", "FIX"}};

@@ -19,8 +19,8 @@ class EndpointProbes {
  public:
   static constexpr std::size_t kMaxPerRequest = 32;
   /// An endpoint is probed at most once in this time, however many requests there are.
-  static constexpr Duration kMaxAge{500};
-  static constexpr std::size_t kMaxTracked = 256;  // further endpoints are skipped
+  static constexpr Duration kInterval{500};
+  static constexpr std::size_t kMaxTracked = 256;  // running or recent probes; more are skipped
 
   /// The value is true if network policy may protect the endpoint.
   using Targets = std::map<Endpoint, bool>;
@@ -28,16 +28,23 @@ class EndpointProbes {
   explicit EndpointProbes(const boost::asio::any_io_executor& control)
       : prober_{std::make_shared<BackendProber>(control)} {}
 
-  /// Returns the results that are known within `timeout`. A probe that could not run has none.
+  /// Uses only probes that start after the call, and so may first wait for kInterval. Returns the
+  /// results that are known within `timeout` of their start. A probe that could not run has none.
   boost::asio::awaitable<ProbeResults> run(Targets targets, Duration timeout);
 
  private:
   struct Probe {
-    std::optional<ProbeResult> result;
-    std::optional<TimePoint> finished;  // empty while it runs
+    TimePoint started;
+    std::optional<ProbeResult> result = {};
+    bool has_finished = false;
   };
 
-  std::map<Endpoint, std::shared_ptr<Probe>> recent_;
+  /// Returns the endpoint's latest probe, after starting one if kInterval allows it and none has
+  /// started since `requested`. Returns null at kMaxTracked.
+  std::shared_ptr<const Probe> latest_probe(const Endpoint& endpoint, bool is_protected,
+                                            TimePoint requested);
+
+  std::multimap<Endpoint, std::shared_ptr<Probe>> recent_;  // an endpoint's latest probe is last
   std::shared_ptr<BackendProber> prober_;
 };
 

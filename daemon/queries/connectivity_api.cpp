@@ -2,7 +2,11 @@
 // `muster connectivity` shows the failed paths and their remedies.
 
 #include <algorithm>
+#include <functional>
+#include <list>
 #include <map>
+#include <memory>
+#include <optional>
 #include <sstream>
 #include <utility>
 
@@ -10,6 +14,7 @@
 
 #include "api/queries.hpp"
 #include "base/io/exceptions.hpp"
+#include "base/io/task_group.hpp"
 #include "base/io/worker.hpp"
 #include "base/policy_labels.hpp"
 #include "base/text.hpp"
@@ -17,6 +22,7 @@
 #include "daemon/http/router.hpp"
 #include "daemon/queries/connectivity_probe.hpp"
 #include "daemon/queries/failed_checks.hpp"
+#include "daemon/queries/paced_probe.hpp"
 #include "daemon/queries/port_paths.hpp"
 #include "daemon/queries/query_module.hpp"
 #include "daemon/queries/task_index.hpp"
@@ -26,15 +32,20 @@ namespace muster::daemon {
 namespace {
 
 constexpr const char* kProbeTopic = "reach";
-constexpr Duration kProbeTimeout{9'000};
+/// Each node starts at most one test and one probe of each topic in this time. A query's timeout
+/// includes the wait for that start.
+constexpr Duration kProbeSpacing{5'000};
+constexpr Duration kProbeTimeout = kProbeSpacing + Duration{9'000};
 constexpr std::size_t kMaxFailureBytes = std::size_t{64} * 1024;
 constexpr const char* kPingTopic = "here";  // the response is empty
 constexpr Duration kPingTimeout{2'000};
 constexpr std::size_t kMaxPingBytes = 100;
 constexpr std::size_t kMaxProbedNodes = 250;  // by each node
 constexpr const char* kPortsTopic = "reach-ports";
-constexpr const char* kPortsAgainTopic = "reach-ports-again";  // the same, with a separate cache
-constexpr Duration kPortsTimeout{4'500};  // all three rounds end within the command's timeout
+constexpr const char* kPortsAgainTopic = "reach-ports-again";  // the same, with a separate limit
+constexpr Duration kPortsTimeout = kProbeSpacing + Duration{4'500};
+/// A test can wait for one with the other `unprotected` value. The command's timeout is longer.
+constexpr Duration kTestTimeout = 2 * kProbeSpacing + kProbeTimeout + 2 * kPortsTimeout;
 constexpr std::size_t kMaxPortsBytes = std::size_t{256} * 1024;
 constexpr std::size_t kMaxUntestedNodes = 3;
 
@@ -221,16 +232,37 @@ api::Strings describe_untested_ports(const std::vector<NodeResponse>& nodes,
   return notes;
 }
 
-/// A task that is restarting makes its VIP refuse connections, although all paths work.
-void excuse_vip_refusals(const std::string& closed_backend, api::Connectivity& test,
-                         api::Strings& notes) {
-  const auto is_refusal = [](const api::FailedPath& path) {
-    return path.what == "vip" && path.why.contains("refused");
+/// Lists the frozen or overloaded processes, whose ports look like blocked ones.
+void describe_busy_ports(const PortFindings& ports, api::Strings& notes) {
+  const auto describe = [&notes](const std::set<std::string>& endpoints, const std::string& kind,
+                                 const std::string& fix) {
+    if (endpoints.empty()) return;
+    notes.push_back("connections to the frozen or overloaded " + kind + " at " +
+                    some_of(api::Strings{endpoints.begin(), endpoints.end()}, kMaxUntestedNodes) +
+                    ", whose accept queue is full; " + fix);
   };
-  if (closed_backend.empty() || std::erase_if(test.failed, is_refusal) == 0) return;
-  notes.push_back("connections to " + test.vip + ", because its backend " + closed_backend +
-                  " does not listen; run `muster trace " + test.vip + '`');
-  test.vip.clear();  // the summary must not claim that the nodes reach it
+  if (!ports.busy_tasks.empty()) {
+    describe(ports.busy_tasks, "task", "run `muster trace " + *ports.busy_tasks.begin() + '`');
+  }
+  describe(ports.busy_agents, "Mesos agent", "check that agent's log");
+}
+
+/// A restarting task makes its VIP refuse connections, and a frozen one makes them time out,
+/// although all paths work.
+void excuse_vip_failures(const PortFindings& ports, api::Connectivity& test, api::Strings& notes) {
+  bool is_excused = false;
+  const auto excuse = [&](const std::string& backend, const char* error, const char* state) {
+    const auto has_error = [error](const api::FailedPath& path) {
+      return path.what == "vip" && path.why.contains(error);
+    };
+    if (backend.empty() || std::erase_if(test.failed, has_error) == 0) return;
+    notes.push_back("connections to " + test.vip + ", because its backend " + backend + ' ' +
+                    state + "; run `muster trace " + test.vip + '`');
+    is_excused = true;
+  };
+  excuse(ports.closed_vip_backend, "refused", "does not listen");
+  excuse(ports.busy_vip_backend, kProbeTimedOut, "is frozen or overloaded");
+  if (is_excused) test.vip.clear();  // the summary must not claim that the nodes reach it
 }
 
 /// Makes `nodes` probe the ports of tasks and Mesos agents, and adds the results to `test`.
@@ -240,12 +272,11 @@ asio::awaitable<void> test_ports(GossipModule* gossip, std::set<NodeId> nodes, b
                               .argument = test->vip,
                               .max_response_bytes = kMaxPortsBytes,
                               .timeout = kPortsTimeout,
-                              .max_age = ProbeCache::kMaxAge,
                               .nodes = std::move(nodes)};
   ClusterQueries::Query again = query;
   again.topic = kPortsAgainTopic;
   const ClusterQueries::Responses first = co_await gossip->queries().run(std::move(query));
-  const PortFindings ports = evaluate_ports(*first);
+  PortFindings ports = evaluate_ports(*first);
   api::Strings notes = describe_untested_ports(*first, ports);
   if (has_udp && first->size() > 1) {
     notes.emplace_back("the tasks' UDP ports, because a UDP server need not respond");
@@ -256,23 +287,26 @@ asio::awaitable<void> test_ports(GossipModule* gossip, std::set<NodeId> nodes, b
     for (const FailedCheck& check : confirm_blocked_paths(ports.blocked, repeated.blocked)) {
       test->failed.push_back({check.from, check.to, check.what, check.why, check.remedy});
     }
+    ports.busy_tasks.insert_range(repeated.busy_tasks);
+    ports.busy_agents.insert_range(repeated.busy_agents);
     for (const NodeResponse& node : *second) {
       if (node.result == QueryResult::ok) continue;
       test->failed.push_back({node.address, "other nodes", "answer", failure_reason(node),
                               "run `muster connectivity` again"});
     }
   }
-  excuse_vip_refusals(ports.closed_vip_backend, *test, notes);
+  describe_busy_ports(ports, notes);
+  excuse_vip_failures(ports, *test, notes);
   test->untested = std::move(notes);
   test->good = test->failed.empty();
 }
 
-asio::awaitable<Reply> query_connectivity(GossipModule* gossip, std::string vip, bool has_udp) {
+asio::awaitable<void> test_connectivity(GossipModule* gossip, std::string vip, bool has_udp,
+                                        PacedProbe<api::Connectivity>::Done done) {
   ClusterQueries::Query query{.topic = kProbeTopic,
                               .argument = vip,
                               .max_response_bytes = kMaxFailureBytes,
-                              .timeout = kProbeTimeout,
-                              .max_age = ProbeCache::kMaxAge};
+                              .timeout = kProbeTimeout};
   const ClusterQueries::Responses responses = co_await gossip->queries().run(std::move(query));
   auto body = summarize_probes(vip, *responses, *gossip->advertised_members(), gossip->health());
   std::set<NodeId> responsive;
@@ -281,44 +315,97 @@ asio::awaitable<Reply> query_connectivity(GossipModule* gossip, std::string vip,
   }
   auto testing = test_ports(gossip, std::move(responsive), has_udp, &body);
   co_await std::move(testing);
-  co_return [body] { return json_response(body); };
+  done(std::move(body));
 }
+
+/// Runs the tests that this node's clients request, and this node's part of every node's tests.
+/// No result is reused, so a test never reports the state before its request.
+class ConnectivityTests {
+ public:
+  explicit ConnectivityTests(const QueryModule::Dependencies& modules)
+      : modules_{modules},
+        tests_{modules.runtime.control(), kProbeSpacing,
+               std::bind_front(&ConnectivityTests::start_test, this)} {
+    add_topic(kProbeTopic, std::bind_front(&ConnectivityTests::probe_nodes, this));
+    for (const char* topic : {kPortsTopic, kPortsAgainTopic}) {
+      add_topic(topic, std::bind_front(&ConnectivityTests::probe_tunnel_and_ports, this));
+    }
+  }
+
+  void start(TaskGroup& tasks) {
+    tasks_ = &tasks;
+    tasks.spawn(tests_.run());
+    for (PacedProbe<std::string>& probe : probes_) tasks.spawn(probe.run());
+  }
+
+  asio::awaitable<Reply> reply(bool unprotected) {
+    struct Wait {
+      asio::steady_timer timer;
+      std::optional<api::Connectivity> result = {};
+    };
+    const auto wait = std::make_shared<Wait>(
+        Wait{.timer = asio::steady_timer{modules_.runtime.control(), kTestTimeout}});
+    tests_.request(unprotected ? "unprotected" : "", [wait](api::Connectivity result) {
+      wait->result = std::move(result);
+      wait->timer.cancel();
+    });
+    co_await wait->timer.async_wait(kToken);
+    co_await leave_if_cancelled();
+    if (!wait->result) co_return text_reply(503, "the test did not finish; retry the request");
+    co_return [body = std::move(*wait->result)] { return json_response(body); };
+  }
+
+ private:
+  void add_topic(const char* topic, PacedProbe<std::string>::Probe probe) {
+    auto& paced = probes_.emplace_back(modules_.runtime.control(), kProbeSpacing, std::move(probe));
+    modules_.gossip.queries().add(topic,
+                                  std::bind_front(&PacedProbe<std::string>::request, &paced));
+  }
+
+  void start_test(const std::string& unprotected, PacedProbe<api::Connectivity>::Done done) {
+    std::string vip =
+        choose_vip(modules_.state.view(), !unprotected.empty(), modules_.runtime.config);
+    const bool has_udp = modules_.state.task_index().has_udp_backend();
+    tasks_->spawn_isolated(
+        test_connectivity(&modules_.gossip, std::move(vip), has_udp, std::move(done)),
+        "a connectivity test");
+  }
+
+  void probe_nodes(const std::string& vip, const ProbeDone& done) {
+    first_round_started_ = Clock::now();
+    probe_connectivity(modules_.runtime.control(), probe_targets(modules_, vip),
+                       [this, done](std::string failures) {
+                         ping_nodes(modules_.gossip, std::move(failures), done);
+                       });
+  }
+
+  void probe_tunnel_and_ports(const std::string& vip, const ProbeDone& done) {
+    // Another node's probe of the tunnel can arrive before this round's query does.
+    modules_.probe_tunnel(first_round_started_, [this, vip, done](const std::string& tunnel) {
+      probe_selected_ports(modules_, vip,
+                           [tunnel, done](const std::string& ports) { done(tunnel + ports); });
+    });
+  }
+
+  const QueryModule::Dependencies& modules_;
+  TaskGroup* tasks_ = nullptr;
+  PacedProbe<api::Connectivity> tests_;
+  std::list<PacedProbe<std::string>> probes_;  // one for each topic, at a stable address
+  TimePoint first_round_started_{};            // of the latest test from any node
+};
 
 }  // namespace
 
-void add_connectivity_route(Router& router, const QueryModule::Dependencies& modules) {
-  ClusterQueries& queries = modules.gossip.queries();
-  queries.add(kPingTopic,
-              [](const std::string&, const ClusterQueries::Respond& respond) { respond(""); });
-  queries.add(kProbeTopic, [&modules, cache = std::make_shared<ProbeCache>()](
-                               const std::string& vip, const ClusterQueries::Respond& respond) {
-    const auto probe = [&modules, &vip](const ProbeDone& done) {
-      probe_connectivity(modules.runtime.control(), probe_targets(modules, vip),
-                         [&modules, done](std::string failures) {
-                           ping_nodes(modules.gossip, std::move(failures), done);
-                         });
-    };
-    cache->run(probe, respond);
-  });
-  for (const char* topic : {kPortsTopic, kPortsAgainTopic}) {
-    queries.add(topic, [&modules, cache = std::make_shared<ProbeCache>()](
-                           const std::string& vip, const ClusterQueries::Respond& respond) {
-      const auto probe = [&modules, &vip](const ProbeDone& done) {
-        modules.probe_tunnel([&modules, vip, done](const std::string& tunnel) {
-          probe_selected_ports(modules, vip,
-                               [tunnel, done](const std::string& ports) { done(tunnel + ports); });
-        });
-      };
-      cache->run(probe, respond);
-    });
-  }
-  router.get("/v1/connectivity", {}, [&modules](const Request& request) {
+QueryModule::StartLoops add_connectivity_route(Router& router,
+                                               const QueryModule::Dependencies& modules) {
+  modules.gossip.queries().add(
+      kPingTopic, [](const std::string&, const ClusterQueries::Respond& respond) { respond(""); });
+  const auto tests = std::make_shared<ConnectivityTests>(modules);
+  router.get("/v1/connectivity", {}, [tests](const Request& request) {
     const bool unprotected = request.text("unprotected") == "true";
-    const std::string vip = choose_vip(modules.state.view(), unprotected, modules.runtime.config);
-    const bool has_udp = modules.state.task_index().has_udp_backend();
-    return metrics::work_after(
-        [&modules, vip, has_udp] { return query_connectivity(&modules.gossip, vip, has_udp); });
+    return metrics::work_after([tests, unprotected] { return tests->reply(unprotected); });
   });
+  return [tests](TaskGroup& tasks) { tests->start(tasks); };
 }
 
 }  // namespace muster::daemon

@@ -15,6 +15,7 @@
 #include "base/io/socket_diag.hpp"
 #include "base/io/to_asio.hpp"
 #include "base/policy_labels.hpp"
+#include "base/time.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -59,7 +60,7 @@ class ProbeRun : public std::enable_shared_from_this<ProbeRun> {
           ErrorCode ignored;
           socket.close(ignored);
           if (error == asio::error::operation_aborted) {
-            self->failures_ += label + " timed out\n";
+            self->failures_ += label + ' ' + kProbeTimedOut + '\n';
           } else if (error) {
             self->failures_ += label + ' ' + error.message() + '\n';
           }
@@ -96,17 +97,39 @@ class ProbeRun : public std::enable_shared_from_this<ProbeRun> {
   std::string failures_;
 };
 
-/// Returns the local endpoints of this host's listening TCP sockets, or none after an error.
-std::set<Endpoint> listening_endpoints() {
-  std::set<Endpoint> endpoints;
-  const auto add = [&endpoints](const auto& socket) { endpoints.insert(socket.local); };
+/// The local endpoints of this host's listening TCP sockets.
+struct Listeners {
+  std::set<Endpoint> all;
+  std::set<Endpoint> full;  // their accept queue has no room
+};
+
+/// Returns no listeners after an error.
+Listeners read_host_listeners() {
+  Listeners listeners;
+  const auto add = [&listeners](const auto& socket) {
+    listeners.all.insert(socket.local);
+    // For a listener, these fields are the queue's length and the backlog (sk_acceptq_is_full).
+    if (socket.header.idiag_rqueue > socket.header.idiag_wqueue)
+      listeners.full.insert(socket.local);
+  };
   if (!diag::each_socket(IPPROTO_TCP, diag::kListening, 0, add)) return {};
-  return endpoints;
+  return listeners;
 }
 
 bool has_listener(const std::set<Endpoint>& listeners, const Endpoint& at) {
   return listeners.contains(at) || listeners.contains({IpAddress{IpAddress::V6{}}, at.port}) ||
          (at.address.is_v4() && listeners.contains({IpAddress{IpAddress::V4{}}, at.port}));
+}
+
+/// Returns the lines for the own ports whose accept queue was full before the probes, or is now.
+/// The probes themselves can fill the queue of a frozen process.
+std::string encode_busy_ports(const std::vector<PortTarget>& targets, std::set<Endpoint> full) {
+  full.merge(read_host_listeners().full);
+  std::string lines;
+  for (const PortTarget& target : targets) {
+    if (target.is_own && has_listener(full, target.endpoint)) lines += encode_busy_port(target);
+  }
+  return lines;
 }
 
 }  // namespace
@@ -119,23 +142,26 @@ void probe_ports(const asio::any_io_executor& control, const std::vector<PortTar
     std::string lines = {};
   };
   if (targets.empty()) return done("");
-  const auto run = std::make_shared<Run>(Run{targets.size(), std::move(done)});
+  const Listeners listeners = read_host_listeners();
+  auto finish = [targets, full = listeners.full, done = std::move(done)](const std::string& lines) {
+    done(lines + encode_busy_ports(targets, full));
+  };
+  const auto run = std::make_shared<Run>(Run{targets.size(), std::move(finish)});
   // Each callback keeps the prober alive until its probe has ended.
   const auto prober = std::make_shared<BackendProber>(
       control, BackendProber::Options{
                    .timeout = kProbeConnectTimeout, .requires_route = true, .is_uncounted = true});
-  const std::set<Endpoint> listeners = listening_endpoints();
   for (const PortTarget& target : targets) {
     const bool is_container = target.kind == PortKind::mapped || target.kind == PortKind::container;
     const bool is_protected = is_container && (has_policy || target.has_group);
     // A firewall can block a port for its own host too.
-    const bool listens = target.is_own && has_listener(listeners, target.endpoint);
+    const bool listens = target.is_own && has_listener(listeners.all, target.endpoint);
     prober->connect(
         target.endpoint, is_protected, [run, prober, target, listens](const ErrorCode& error) {
           const auto result =
               listens ? std::optional{ProbeResult::accepted} : diagnose_probe(error);
           run->lines += encode_port_result(
-              target, result, error == asio::error::timed_out ? "timed out" : error.message());
+              target, result, error == asio::error::timed_out ? kProbeTimedOut : error.message());
           if (--run->pending == 0) run->done(std::move(run->lines));
         });
   }
@@ -144,18 +170,6 @@ void probe_ports(const asio::any_io_executor& control, const std::vector<PortTar
 void probe_connectivity(const asio::any_io_executor& control, ProbeTargets targets,
                         ProbeDone done) {
   std::make_shared<ProbeRun>(control, std::move(done))->begin(targets);
-}
-
-void ProbeCache::run(const std::function<void(ProbeDone)>& probe, ProbeDone done) {
-  if (!running_ && finished_at_ && Clock::now() - *finished_at_ < kMaxAge) return done(failures_);
-  waiting_.push_back(std::move(done));
-  if (std::exchange(running_, true)) return;
-  probe([self = shared_from_this()](std::string failures) {
-    self->running_ = false;
-    self->finished_at_ = Clock::now();
-    self->failures_ = std::move(failures);
-    for (const ProbeDone& one : std::exchange(self->waiting_, {})) one(self->failures_);
-  });
 }
 
 }  // namespace muster::daemon

@@ -4,7 +4,6 @@
 // VIP, and a lookup of the VIP's name.
 
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -12,7 +11,6 @@
 #include <boost/asio/any_io_executor.hpp>
 
 #include "base/endpoint.hpp"
-#include "base/time.hpp"
 #include "daemon/queries/port_paths.hpp"
 
 namespace muster::daemon {
@@ -36,19 +34,5 @@ void probe_connectivity(const boost::asio::any_io_executor& control, ProbeTarget
 /// `has_policy`, network policy may protect any container. Control thread only.
 void probe_ports(const boost::asio::any_io_executor& control,
                  const std::vector<PortTarget>& targets, bool has_policy, ProbeDone done);
-
-/// Shares the result of a probe among all requests within kMaxAge, so that repeated requests cause
-/// no more connections. Control thread only.
-class ProbeCache : public std::enable_shared_from_this<ProbeCache> {
- public:
-  static constexpr Duration kMaxAge{5'000};
-  void run(const std::function<void(ProbeDone)>& probe, ProbeDone done);
-
- private:
-  bool running_ = false;
-  std::optional<TimePoint> finished_at_;
-  std::string failures_;
-  std::vector<ProbeDone> waiting_;
-};
 
 }  // namespace muster::daemon

@@ -15,10 +15,11 @@ namespace {
 /// A node probes this many of its own backends of the VIP, since any of them can be restarting.
 constexpr std::size_t kMaxOwnVipBackends = 32;
 constexpr std::array<std::string_view, 4> kPortKindNames{"agent", "host", "mapped", "container"};
+constexpr std::string_view kVipBackendDetail = "vip";  // replaces the error in a "busy" line
 
-/// One line of a response. The outcome is "open" or "closed" for the node's own ports, "refused" or
-/// "unreachable" for those of other nodes, or "untested". With the kind "tunnel", it is "silent",
-/// and `node` is the sender.
+/// One line of a response. The outcome is "open", "closed" or "busy" for the node's own ports,
+/// "refused" or "unreachable" for those of other nodes, or "untested". With the kind "tunnel", it
+/// is "silent", and `node` is the sender.
 struct PortResult {
   std::string from = {};
   std::string outcome = {};
@@ -41,6 +42,12 @@ std::vector<PortResult> parse_port_results(const std::map<std::string, std::stri
     }
   }
   return results;
+}
+
+std::string port_line(const std::string& outcome, const PortTarget& target,
+                      std::string_view detail) {
+  return outcome + ' ' + std::string{kPortKindNames.at(static_cast<std::size_t>(target.kind))} +
+         ' ' + target.node + ' ' + to_string(target.endpoint) + ' ' + std::string{detail} + '\n';
 }
 
 /// `is_open` is true if the port works on its own node.
@@ -138,7 +145,7 @@ std::vector<PortTarget> PortSample::targets() const {
       target.is_own = host.is_own;
       targets.push_back(std::move(target));
     };
-    if (host.has_agent && host.member.agent_endpoint && !host.is_own) {
+    if (host.has_agent && host.member.agent_endpoint) {
       select({.endpoint = *host.member.agent_endpoint, .kind = PortKind::agent});
     }
     std::set<PortKind> seen_kinds;
@@ -159,14 +166,15 @@ std::vector<PortTarget> PortSample::targets() const {
 
 std::string encode_port_result(const PortTarget& target, std::optional<ProbeResult> result,
                                const std::string& error) {
-  const auto line = [&target](const std::string& outcome, const std::string& detail) {
-    return outcome + ' ' + std::string{kPortKindNames.at(static_cast<std::size_t>(target.kind))} +
-           ' ' + target.node + ' ' + to_string(target.endpoint) + ' ' + detail + '\n';
-  };
-  if (!result) return line("untested", error);
-  if (*result == ProbeResult::accepted) return target.is_own ? line("open", "") : "";
-  if (target.is_own) return target.is_vip_backend ? line("closed", "") : "";
-  return line(*result == ProbeResult::refused ? "refused" : "unreachable", error);
+  if (target.is_own && target.kind == PortKind::agent) return "";  // only its accept queue matters
+  if (!result) return port_line("untested", target, error);
+  if (*result == ProbeResult::accepted) return target.is_own ? port_line("open", target, "") : "";
+  if (target.is_own) return target.is_vip_backend ? port_line("closed", target, "") : "";
+  return port_line(*result == ProbeResult::refused ? "refused" : "unreachable", target, error);
+}
+
+std::string encode_busy_port(const PortTarget& target) {
+  return port_line("busy", target, target.is_vip_backend ? kVipBackendDetail : "");
 }
 
 std::string encode_silent_tunnel(const std::string& sender, const Endpoint& tunnel) {
@@ -178,9 +186,14 @@ PortFindings evaluate_port_results(const std::map<std::string, std::string>& res
   PortFindings findings;
   for (const auto& [node, text] : responses) findings.without_task.insert(node);
   std::set<std::string> open;
+  std::set<std::string> busy;
   for (const PortResult& result : results) {
     if (result.outcome == "untested") findings.incomplete.insert(result.from);
     if (result.outcome == "closed") findings.closed_vip_backend = result.endpoint;
+    if (result.outcome == "busy") {
+      busy.insert(result.endpoint);
+      if (result.error == kVipBackendDetail) findings.busy_vip_backend = result.endpoint;
+    }
     if (result.outcome != "open") continue;
     open.insert(result.endpoint);
     // A container's own address is behind the tunnel, and says nothing about the host's ports.
@@ -196,6 +209,11 @@ PortFindings evaluate_port_results(const std::map<std::string, std::string>& res
                                             result.endpoint + " (lb.direct_return)"});
     }
     if (!is_port_blocked(result, open.contains(result.endpoint))) continue;
+    // A full accept queue does not explain a refusal or an ICMP error.
+    if (busy.contains(result.endpoint) && result.error == kProbeTimedOut) {
+      (result.kind == "agent" ? findings.busy_agents : findings.busy_tasks).insert(result.endpoint);
+      continue;
+    }
     findings.blocked.push_back({.from = result.from,
                                 .what = result.kind == "agent" ? "agent" : "task",
                                 .to = result.endpoint,

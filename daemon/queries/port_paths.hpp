@@ -2,7 +2,7 @@
 
 // The part of `muster connectivity` that covers the ports of tasks and Mesos agents. Each node
 // connects to a few ports of every other node, and to its own. A node's result for its own port
-// distinguishes a firewall from a task that is restarting.
+// distinguishes a firewall from a task that is restarting or frozen.
 
 #include <cstdint>
 #include <map>
@@ -17,6 +17,9 @@
 #include "daemon/queries/failed_checks.hpp"
 
 namespace muster::daemon {
+
+/// The error text of a probe without any response.
+inline constexpr const char* kProbeTimedOut = "timed out";
 
 enum class PortKind : std::uint8_t {
   agent,      // of the Mesos agent
@@ -67,6 +70,10 @@ class PortSample {
 std::string encode_port_result(const PortTarget& target, std::optional<ProbeResult> result,
                                const std::string& error);
 
+/// Returns the line for one of this node's ports whose accept queue is full. The kernel then drops
+/// connection attempts, as a firewall would.
+std::string encode_busy_port(const PortTarget& target);
+
 /// Returns the line for a node whose probes do not arrive at this node's tunnel for direct return.
 std::string encode_silent_tunnel(const std::string& sender, const Endpoint& tunnel);
 
@@ -76,6 +83,10 @@ struct PortFindings {
   std::set<std::string> incomplete = {};    // nodes on which a probe could not run
   /// A backend of the tested VIP that does not listen according to its own node, or empty.
   std::string closed_vip_backend = {};
+  std::string busy_vip_backend = {};  // the same for a full accept queue
+  /// The endpoints whose probes have timed out because of a full accept queue.
+  std::set<std::string> busy_tasks = {};
+  std::set<std::string> busy_agents = {};
 };
 
 /// `responses` maps the address of each node that ran the probes to its response.

@@ -30,8 +30,10 @@ class QueryModule final : public Module {
     /// Returns the health record of the app with this ID.
     std::function<api::AppHealth(const std::string&)> health;
   };
-  /// Probes the tunnel of direct return, and passes on the lines of encode_silent_tunnel().
-  using TunnelProbe = std::function<void(std::function<void(std::string)>)>;
+  /// Probes the tunnel of direct return, and passes on the lines of encode_silent_tunnel(). Probes
+  /// that arrived before `since` do not count.
+  using TunnelProbe = std::function<void(TimePoint since, std::function<void(std::string)>)>;
+  using StartLoops = std::function<void(TaskGroup&)>;
   struct Dependencies {
     Runtime& runtime;
     const ClusterState& state;
@@ -41,12 +43,13 @@ class QueryModule final : public Module {
     LbModule& lb;
     const DnsModule& dns;
     ServingChecks serving = {};  // see set_serving_checks()
-    TunnelProbe probe_tunnel = [](const auto& done) { done(""); };
+    TunnelProbe probe_tunnel = [](TimePoint, const auto& done) { done(""); };
   };
 
   explicit QueryModule(const Dependencies& modules) : modules_{modules} {}
 
   void add_routes(Router& router) override;
+  void start(TaskGroup& tasks) override { start_connectivity_tests_(tasks); }
   void poll() override { calls_.release_if_idle(); }
   /// Adds traffic that conntrack does not show to the service map.
   void add_call_source(LocalCalls::Source source) { calls_.add_source(std::move(source)); }
@@ -56,6 +59,7 @@ class QueryModule final : public Module {
  private:
   Dependencies modules_;
   LocalCalls calls_;
+  StartLoops start_connectivity_tests_;  // set by add_routes()
 };
 
 // Each function adds one route, and the handler of the cluster-wide query behind it. They are
@@ -64,7 +68,8 @@ void add_tasks_route(Router& router, const QueryModule::Dependencies& modules);
 void add_prometheus_route(Router& router, const QueryModule::Dependencies& modules);
 void add_rollout_route(Router& router, const QueryModule::Dependencies& modules);
 void add_connections_route(Router& router, const QueryModule::Dependencies& modules);
-void add_connectivity_route(Router& router, const QueryModule::Dependencies& modules);
+QueryModule::StartLoops add_connectivity_route(Router& router,
+                                               const QueryModule::Dependencies& modules);
 void add_calls_route(Router& router, const QueryModule::Dependencies& modules, LocalCalls& calls);
 
 inline void QueryModule::add_routes(Router& router) {
@@ -72,7 +77,7 @@ inline void QueryModule::add_routes(Router& router) {
   add_prometheus_route(router, modules_);
   add_rollout_route(router, modules_);
   add_connections_route(router, modules_);
-  add_connectivity_route(router, modules_);
+  start_connectivity_tests_ = add_connectivity_route(router, modules_);
   add_calls_route(router, modules_, calls_);
 }
 

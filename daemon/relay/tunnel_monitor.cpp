@@ -40,9 +40,9 @@ TunnelMonitor::TunnelMonitor(Runtime& runtime, const ClusterState& state,
                              const GossipModule& gossip, const DirectReturnModule& direct_return,
                              QueryModule& queries)
     : runtime_{runtime}, state_{state}, gossip_{gossip}, direct_return_{direct_return} {
-  queries.set_tunnel_probe([this](std::function<void(std::string)> done) {
+  queries.set_tunnel_probe([this](TimePoint since, std::function<void(std::string)> done) {
     if (!netfilter_) return done("");
-    asio::co_spawn(runtime_.control(), probe_now(),
+    asio::co_spawn(runtime_.control(), probe_now(since),
                    [done = std::move(done)](const std::exception_ptr& failure, std::string lines) {
                      log_isolated("a probe of the tunnel", failure);
                      done(std::move(lines));
@@ -89,9 +89,9 @@ void TunnelMonitor::send(const Peers& peers, std::size_t stride) {
   if (const auto self = own_address()) lb::relay::send_probes(*self, targets);
 }
 
-std::vector<std::string> TunnelMonitor::find_silent(const Peers& peers) {
+std::vector<std::string> TunnelMonitor::find_silent(const Peers& peers, TimePoint since) {
   if (peers.empty() || !netfilter_) return {};
-  const auto senders = lb::relay::read_probe_senders(*netfilter_);
+  const auto senders = lb::relay::read_probe_senders(*netfilter_, since);
   if (!senders) return {};
   const auto has_sent = [&senders](const IpAddress& address) { return senders->contains(address); };
   std::vector<std::string> silent;
@@ -116,15 +116,15 @@ asio::awaitable<void> TunnelMonitor::run_round() {
   co_return;
 }
 
-asio::awaitable<std::string> TunnelMonitor::probe_now() {
+asio::awaitable<std::string> TunnelMonitor::probe_now(TimePoint since) {
   send(peers(), 1);
-  if (find_silent(peers()).empty()) co_return "";
+  if (find_silent(peers(), since).empty()) co_return "";
   asio::steady_timer wait{runtime_.context, kTunnelProbeWait};
   co_await wait.async_wait(asio::use_awaitable);
   std::string lines;
   const auto self = own_address();
   if (!self) co_return lines;
-  for (const std::string& peer : find_silent(peers())) {
+  for (const std::string& peer : find_silent(peers(), since)) {
     lines += encode_silent_tunnel(peer, {*self, *Port::from(lb::kReturnPort)});
   }
   co_return lines;

@@ -38,11 +38,12 @@ class TunnelMonitor final : public Module {
   std::optional<IpAddress> own_address() const;
   /// Probes one in `stride` of the peers.
   void send(const Peers& peers, std::size_t stride);
-  /// Returns the peers without a recent probe, or none if the kernel's set is unreadable.
-  std::vector<std::string> find_silent(const Peers& peers);
+  /// Returns the peers without a recent probe that arrived after `since`, or none if the kernel's
+  /// set is unreadable.
+  std::vector<std::string> find_silent(const Peers& peers, TimePoint since = {});
   boost::asio::awaitable<void> run_round();
   /// Returns this node's lines for `muster connectivity`, which all nodes run at the same time.
-  boost::asio::awaitable<std::string> probe_now();
+  boost::asio::awaitable<std::string> probe_now(TimePoint since);
 
   Runtime& runtime_;
   const ClusterState& state_;

@@ -76,8 +76,10 @@ void send_probes(const IpAddress& self, const std::vector<IpAddress>& nodes) {
   }
 }
 
-Result<std::set<IpAddress>> read_probe_senders(netlink::Socket& netfilter) {
-  return read_addresses(netfilter, kProbeSet);
+Result<std::set<IpAddress>> read_probe_senders(netlink::Socket& netfilter, TimePoint since) {
+  constexpr Duration kKernelTick{10};  // the resolution of an element's timeout, at worst
+  // Each probe restarts the timeout of its sender's element.
+  return read_addresses(netfilter, kProbeSet, since + Duration{kProbeMilliseconds} - kKernelTick);
 }
 
 }  // namespace muster::lb::relay

@@ -191,6 +191,14 @@ def test_port_that_is_closed_on_the_path_fails_status_check_and_connectivity(sit
         assert check_names(node, "missing", entry.address, PORT)
 
 
+def test_connectivity_reports_a_tunnel_that_was_just_blocked(site):
+    entry, node = site.nodes
+    wait_until(lambda: blocked_tunnels(entry) == [], "the tunnel works")
+    with filter_rules(entry, "output", f"udp dport {PORT} meta length > 1 drop"):
+        assert blocked_tunnels(entry) == [(entry.address, f"{node.address}:{PORT}")]
+    assert blocked_tunnels(entry) == []
+
+
 def test_stopped_daemon_is_not_taken_for_a_closed_port(site):
     entry, node = site.nodes
     entry.process.send_signal(signal.SIGSTOP)

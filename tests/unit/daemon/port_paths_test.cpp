@@ -114,6 +114,40 @@ TEST_CASE("a failed probe is a blocked path unless the task's end explains it") 
   }
 }
 
+TEST_CASE("a full accept queue explains only the timeouts at that port") {
+  struct Row {
+    PortKind kind;
+    ProbeResult remote;
+    const char* error;
+    bool is_blocked;
+  };
+  using enum ProbeResult;
+  for (const Row& row : {Row{PortKind::host, timed_out, kProbeTimedOut, false},
+                         Row{PortKind::agent, timed_out, kProbeTimedOut, false},
+                         Row{PortKind::host, unreachable, "No route to host", true},
+                         Row{PortKind::host, refused, "Connection refused", true}}) {
+    PortTarget target{
+        .endpoint = *Endpoint::parse("10.0.0.2:31000"), .kind = row.kind, .node = "10.0.0.2"};
+    const std::string remote = encode_port_result(target, row.remote, row.error);
+    target.is_own = true;
+    const std::string own = encode_port_result(target, accepted, "") + encode_busy_port(target);
+    const PortFindings findings = evaluate_port_results({{"10.0.0.1", remote}, {"10.0.0.2", own}});
+    const bool is_agent = row.kind == PortKind::agent;
+    CHECK(findings.blocked.empty() != row.is_blocked);
+    CHECK((is_agent ? findings.busy_agents : findings.busy_tasks).empty() == row.is_blocked);
+    CHECK(findings.busy_vip_backend.empty());
+    CHECK(findings.without_task.contains("10.0.0.2") == is_agent);
+  }
+}
+
+TEST_CASE("a node also selects its own Mesos agent, whose accept queue may be full") {
+  PortSample sample{node_member(1), {}, ""};
+  Agent agent;
+  agent.addresses = {node_ip(1)};
+  sample.add(agent);
+  CHECK(sampled_endpoints(sample) == Strings{"10.0.0.1:5051"});
+}
+
 TEST_CASE("a port probe that could not run is reported, but is no failure") {
   const PortFindings findings =
       evaluate_probes(PortKind::host, std::nullopt, ProbeResult::accepted);
