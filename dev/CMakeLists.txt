@@ -27,7 +27,7 @@ muster_library(dev::io
     http_server.cpp http_text.cpp cluster/launcher.cpp load/load.cpp
     marathon/marathon_server.cpp cluster/node.cpp cluster/reaper.cpp run.cpp cluster/sandbox.cpp load/serve.cpp cluster/supervisor.cpp
     cluster/port_forwarder.cpp cluster/user_namespace.cpp apps/label_check.cpp
-  DEPENDS muster::dev::core muster::mesos::core muster::base::io muster::metrics::gzip OpenSSL::SSL)
+  DEPENDS muster::dev::core muster::edge::core muster::marathon::core muster::mesos::core muster::base::io muster::metrics::gzip OpenSSL::SSL)
 
 add_executable(muster-dev main.cpp)
 target_link_libraries(muster-dev PRIVATE muster_options muster::dev::io CLI11::CLI11)

@@ -19,7 +19,6 @@ namespace json = boost::json;
 
 namespace {
 
-constexpr std::size_t kMaxApps = 1000;
 constexpr unsigned kMaxGroupDepth = 16;  // groups in groups
 
 void check_fields(const JsonPlace& app) {
@@ -141,7 +140,6 @@ class FileReader {
     }
     if (place.find("apps") || place.find("groups") || place.find("pods"))
       return read_group(place, group, depth);
-    if (out_.apps.size() == kMaxApps) place.fail("more than " + std::to_string(kMaxApps) + " apps");
     const App& app = out_.apps.emplace_back(read_app(place, group));
     if (const auto rejection = marathon_rejection(place.value())) {
       place.warn("Marathon would reject " + app.id + ": " + rejection_text(*rejection));

@@ -11,7 +11,6 @@ namespace muster::dev {
 namespace {
 
 constexpr std::size_t kMaxPodContainers = 32;
-constexpr std::size_t kMaxPodEndpoints = 100;    // the limit of an app's ports
 constexpr std::size_t kMaxTemplateLength = 150;  // a task ID is also a directory name
 
 std::string shell_word(std::string_view text) {
@@ -128,9 +127,6 @@ void read_pod_container(const JsonPlace& place, App& pod) {
     for (const JsonPlace& item : endpoints->items()) {
       pod.ports.push_back(read_endpoint(item, pod.network));
     }
-  }
-  if (pod.ports.size() > kMaxPodEndpoints) {
-    place.fail("more than " + std::to_string(kMaxPodEndpoints) + " endpoints");
   }
   container.port_count = pod.ports.size() - container.first_port;
   if (const auto labels = place.find("labels")) container.labels = labels_field(*labels);

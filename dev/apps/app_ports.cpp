@@ -6,8 +6,6 @@ namespace muster::dev {
 
 namespace {
 
-constexpr std::size_t kMaxPorts = 100;  // per app
-
 constexpr std::string_view kMesosBridge = "mesos-bridge";  // Marathon's default name
 
 /// Returns the non-empty member `key` of `outer`, if both exist.
@@ -225,9 +223,6 @@ void read_ports(const JsonPlace& app, App& into) {
       into.ports.push_back(default_port(into.network));
       into.ports.back().name.reset();
     }
-  }
-  if (into.ports.size() > kMaxPorts) {
-    app.fail("more than " + std::to_string(kMaxPorts) + " ports");
   }
 }
 

@@ -14,7 +14,7 @@ struct LabelReport {
   std::set<std::string> notes;  // about labels that need no correction
 };
 
-/// Launches one instance on an emulated master, and passes its state to the daemon's parser.
+/// Launches one instance on an emulated master, and passes its state to the daemon's parsers.
 LabelReport check_labels(const App& app);
 
 }  // namespace muster::dev

@@ -18,6 +18,7 @@ SUCCESS, FAILURE, USAGE, PROBLEM = 0, 1, 2, 3
 
 def task(name, node, reason="ok", framework="marathon", number=1):
     return {"id": f"{name}.{node}.{number}", "app": f"/{name}", "framework": framework, "framework_id": f"{framework}-id", "reason": reason,
+            "exclusion": "drained" if reason == "drained" else "none",
             "agent_id": f"S{node}", "agent_addresses": [f"10.0.0.{node}", f"fd00::{node}"], "ports": [{"vips": [f"{name}-vip.marathon:80/tcp"]}]}
 
 
@@ -39,6 +40,7 @@ class ControlHandler(socketserver.StreamRequestHandler):
         response = {"ok": False, "error": "no single task matches"}
         if len(found) == 1:
             found[0]["reason"] = "drained" if request["do"] == "drain" else "ok"
+            found[0]["exclusion"] = "drained" if request["do"] == "drain" else "none"
             response = {"ok": True, "task": request["task"], "gossip": True}
         self.wfile.write(json.dumps(response).encode() + b"\n")
 
@@ -127,6 +129,66 @@ class TestDrain:
         done = run(MUSTER, "drained", "--node", "10.0.0.1", "--timeout", 0, "--json", *stub.address)
         result = json.loads(done.stdout)
         assert (done.returncode, result["open"], [node["open"] for node in result["nodes"]]) == (PROBLEM, 130, [130])
+
+
+class TestDrainedNode:
+    @staticmethod
+    def drained(stub, counts, node="10.0.0.1", timeout=0):
+        """Each request for connections calls the next function with its task IDs. The last function repeats."""
+        def connections(query):
+            ids = query["task"].split(",")
+            receiving = [{"task": one["id"], "why": "not drained"} for one in stub.tasks if one["id"] in ids and one["reason"] == "ok"]
+            count = (counts.pop(0) if len(counts) > 1 else counts[0])(ids)
+            return None if count is None else {"complete": True, "open": count, "receiving": receiving}
+
+        stub.responses["/v1/connections"] = connections
+        return run(MUSTER, "drained", "--node", node, "--timeout", timeout, *stub.address)
+
+    @staticmethod
+    def changing(stub, tasks, count):
+        def change(ids):
+            stub.tasks = tasks
+            return count
+        return change
+
+    @pytest.mark.parametrize("reason, status", [("ok", PROBLEM), ("starting", PROBLEM), ("health_pending", PROBLEM), ("drained", SUCCESS)])
+    def test_task_that_is_not_drained_is_named(self, stub, reason, status):
+        stub.tasks = [task("web", 1, "drained"), task("new", 1, reason), task("web", 2)]
+        done = self.drained(stub, [lambda ids: 0])
+        assert (done.returncode, mentions(done.stderr, "new.1.1"), "web" in done.stderr) == (status, status == PROBLEM, False), done
+
+    @pytest.mark.parametrize("count", [1, 0], ids=["during_the_wait", "during_the_last_count"])
+    def test_task_that_starts_later_is_named_and_awaited(self, stub, count):
+        stub.tasks = [task("web", 1, "drained")]
+        started, drained = ([*stub.tasks, task("new", 1, reason)] for reason in ("ok", "drained"))
+        done = self.drained(stub, [self.changing(stub, started, count), self.changing(stub, drained, 0)], timeout=60)
+        assert done.returncode == SUCCESS and mentions(done.stderr, "new.1.1") and stub.tasks == drained, done
+
+    @pytest.mark.parametrize("node", ["10.0.0.1", "S1"])
+    def test_ended_task_counts_until_its_connections_close(self, stub, node):
+        requests = []
+        stub.tasks = [task("web", 1, "drained")]
+        done = self.drained(stub, [self.changing(stub, [], 1), lambda ids: requests.append(ids) or 0], node, timeout=60)
+        assert (done.returncode, requests) == (SUCCESS, [["web.1.1"]]), done
+
+    def test_task_that_ends_before_its_first_count_is_no_failure(self, stub):
+        stub.tasks = [task("web", 1, "drained"), task("job", 1)]
+        done = self.drained(stub, [self.changing(stub, stub.tasks[:1], None), lambda ids: None if "job.1.1" in ids else 0])
+        assert done.returncode == SUCCESS, done
+
+    @pytest.mark.parametrize("states, status", [(["host_down"], PROBLEM), (["daemon_down"], SUCCESS), (["host_down", "alive"], SUCCESS)])
+    def test_node_without_tasks_fails_only_if_its_host_is_down(self, stub, states, status):
+        stub.responses["/v1/nodes"] = {"nodes": [{"endpoints": ["10.0.0.1:61420"], "status": state} for state in states]}
+        stub.control(status, "drain", "--node", "10.0.0.1")
+        stub.control(SUCCESS, "undrain", "--node", "10.0.0.1")
+        done = self.drained(stub, [lambda ids: 0], timeout=600)
+        assert (done.returncode, "unreachable" in done.stderr) == (status, status == PROBLEM), done
+
+    def test_node_that_loses_its_tasks_with_its_host_fails(self, stub):
+        stub.tasks = [task("web", 1, "drained")]
+        stub.responses["/v1/nodes"] = {"nodes": [{"endpoints": ["10.0.0.1:61420"], "status": "host_down"}]}
+        assert self.drained(stub, [lambda ids: 0], "S1").returncode == SUCCESS
+        assert self.drained(stub, [self.changing(stub, [], 1), lambda ids: 0], "S1", timeout=600).returncode == PROBLEM
 
 
 class TestWaitProgress:
@@ -236,6 +298,56 @@ class TestDevCheck:
         (directory / "pod.json").write_text(json.dumps({"id": "/shop", "containers": [container], "networks": [{"mode": "container", "name": "dcos"}]}))
         done = run(DEV, "check", directory / "pod.json")
         assert (done.returncode, "shop.marathon.l4lb" in done.stdout) == (status, status == SUCCESS), done
+
+    def check_ingress(self, directory, labels, **fields):
+        return self.check(directory, {}, labels={"HAPROXY_GROUP": "external", **labels}, **fields)
+
+    @pytest.mark.parametrize("label, value", [
+        ("HAPROXY_0_MODE", "htpp"),
+        ("HAPROXY_0_VHOST", "http://www.example.org/"),
+        ("HAPROXY_1_VHOST", "www.example.org"),
+        ("HAPROXY_0_AUHT", "realm:user:$6$salt$hash"),
+        ("HAPROXY_0_BACKEND_HTTP_OPTIONS", "  http-request deny if { src -f /etc/blocked }\n"),
+    ])
+    def test_ingress_label_mistake_is_reported(self, directory, label, value):
+        done = self.check_ingress(directory, {"HAPROXY_0_VHOST": "www.example.org", label: value})
+        assert done.returncode == PROBLEM and f"error: {label} " in done.stdout, done
+
+    def test_ignored_directive_and_missing_group_are_notes(self, directory):
+        done = self.check(directory, {}, labels={"HAPROXY_0_VHOST": "www.example.org", "HAPROXY_0_BACKEND_HTTP_OPTIONS": "  option nolinger\n"})
+        assert done.returncode == SUCCESS and "note: HAPROXY_0_BACKEND_HTTP_OPTIONS " in done.stdout and "note: HAPROXY_GROUP " in done.stdout, done
+
+    def test_server_template_may_name_another_vip(self, directory):
+        done = self.check_ingress(directory, {"HAPROXY_0_BACKEND_SERVER_OPTIONS": "  server api api.marathon.l4lb.thisdcos.directory:80\n"})
+        assert done.returncode == SUCCESS and "HAPROXY" not in done.stdout, done
+
+    @pytest.mark.parametrize("protocol, status", [("HTTP", SUCCESS), ("TCP", PROBLEM)])
+    def test_health_check_implies_the_mode(self, directory, protocol, status):
+        labels = {"HAPROXY_0_BACKEND_HTTP_OPTIONS": "  http-request set-header X-Site shop\n"}
+        done = self.check_ingress(directory, labels, healthChecks=[{"protocol": protocol}])
+        assert done.returncode == status, done
+
+    @pytest.mark.parametrize("mode, status", [("http", SUCCESS), ("htpp", PROBLEM)])
+    def test_ingress_labels_and_many_endpoints_of_a_pod(self, directory, mode, status):
+        endpoints = [{"name": f"port{number}", "hostPort": 0, "protocol": ["tcp"]} for number in range(105)]
+        container = {"name": "api", "resources": {"cpus": 0.1, "mem": 32}, "exec": {"command": {"shell": "true"}}, "endpoints": endpoints}
+        pod = {"id": "/shop", "containers": [container], "labels": {"HAPROXY_GROUP": "external", "HAPROXY_0_MODE": mode}}
+        (directory / "pod.json").write_text(json.dumps(pod))
+        done = run(DEV, "check", directory / "pod.json")
+        assert done.returncode == status, done
+
+    def test_ports_of_marathon_lb_are_accepted(self, directory):
+        ports = [{"port": port} for port in (80, 443, 9090, 9091, *range(10000, 10101))]
+        done = self.check(directory, {}, portDefinitions=ports, requirePorts=True)
+        assert done.returncode == SUCCESS, done
+
+    def test_more_host_ports_than_an_agent_offers_are_an_error(self, directory):
+        done = self.check(directory, {}, portDefinitions=[{"port": 0}] * 1002)
+        assert done.returncode == PROBLEM and "more host ports" in done.stdout, done
+
+    def test_apps_of_a_large_cluster_are_accepted(self, directory):
+        (directory / "apps.json").write_text(json.dumps({"apps": [{"id": f"/app{number}", "cmd": "true"} for number in range(1001)]}))
+        assert "1001 apps" in run(DEV, "check", directory / "apps.json", check=True).stdout
 
     def test_invalid_file_takes_precedence(self, directory):
         self.check(directory, {"VIP_0": "/web"})
