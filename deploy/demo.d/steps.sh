@@ -6,6 +6,7 @@ server=      # the process that keeps the demo alive: muster-dev, or the daemon 
 processes=   # everything to stop on exit
 steps_job=
 has_failed=
+last_failure=  # the step and its cause
 has_reported_end=
 
 if [ -t 1 ]; then bold=$'\e[1m' plain=$'\e[0m'; else bold='' plain=''; fi
@@ -55,7 +56,10 @@ note_unexpected_failure() {  # note_unexpected_failure STATUS COMMAND
 report_failure() {
   [ -e "$work/failure" ] || echo "the step was killed" >"$work/failure"
   echo 2>/dev/null  # if the step failed because the output is closed, this ends the demo with that cause
-  printf 'demo: FAILED: %s\ndemo: the failed step was "%s"\n' "$(cat "$work/failure")" "$(cat "$work/step")" >&2
+  local cause step
+  cause=$(cat "$work/failure") step=$(cat "$work/step")
+  last_failure="The step \"$step\" failed: $cause"
+  printf 'demo: FAILED: %s\ndemo: the failed step was "%s"\n' "$cause" "$step" >&2
   rm "$work/failure"
 }
 

@@ -95,6 +95,7 @@ def test_closed_output_is_not_reported_as_a_failed_step(clone, stderr):
 def test_failed_step_fails_a_single_run(broken_overlay):
     done = run_once(broken_overlay)
     assert done.returncode == 1 and re.search('FAILED: .*\n.*"Overlay network', done.stderr), done
+    assert re.search('"Overlay network.*unreachable', done.stderr.splitlines()[-1]), done
 
 
 def test_failed_build_is_named(clone):
