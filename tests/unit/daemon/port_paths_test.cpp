@@ -106,9 +106,10 @@ TEST_CASE("a failed probe is a blocked path unless the task's end explains it") 
         Row{PortKind::agent, timed_out, refused, true}}) {
     const PortFindings findings = evaluate_probes(row.kind, row.remote, row.own);
     REQUIRE(findings.blocked.size() == (row.is_blocked ? 1 : 0));
+    const bool is_task = row.kind != PortKind::agent;
     CHECK(findings.without_task.contains("10.0.0.2") ==
-          (row.own != accepted || row.kind == PortKind::container));
-    CHECK(findings.closed_vip_backend.empty() == (row.own == accepted));
+          (!is_task || row.own != accepted || row.kind == PortKind::container));
+    CHECK(findings.closed_vip_backend.empty() == (!is_task || row.own == accepted));
     if (row.is_blocked)
       testing::check_mentions(findings.blocked[0].remedy, {"10.0.0.1", "10.0.0.2"});
   }
