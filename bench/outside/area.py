@@ -144,15 +144,20 @@ def cpu_row(name: str, figure: str, downloads: tuple[Download, ...], **options: 
 
 def run(bench: Any) -> list[Any]:
     bench.build("muster", "muster-cni")
-    rows = [cpu_row("outside.cpu", "CPU per kB of a download with direct return", compare_with_masquerading(bench, has_offloads=True))]
-    direct, masqueraded = compare_with_masquerading(bench, has_offloads=False)
-    rows += [cpu_row("outside.cpu-packets", "the same in 1,500-byte packets", (direct, masqueraded)),
-             paired_row("outside.bytes", "traffic of the entry node per kB of a download with direct return", "B", direct.entry_bytes_per_kb,
-                        masqueraded.entry_bytes_per_kb, MAX_BYTE_RATIO),
-             cpu_row("outside.cpu-ipv6", "CPU per kB of a download from a container over IPv6", compare_ipv6_with_ipv4(bench), baseline="IPv4")]
-    if released := one_daemon.released_program():
-        rows.append(cpu_row("outside.cpu-release", "CPU per kB with direct return, in 1,500-byte packets", compare_with_release(bench, released),
-                            target=MAX_RELEASE_RATIO, baseline=one_daemon.RELEASE_BASELINE))
-    else:
-        bench.skip(["outside.cpu-release"], one_daemon.MISSING_RELEASE)
-    return [row for row in rows if bench.only in row.id]
+    wanted, rows = {name for name in ROWS if bench.only in name}, []
+    if "outside.cpu" in wanted:
+        rows.append(cpu_row("outside.cpu", "CPU per kB of a download with direct return", compare_with_masquerading(bench, has_offloads=True)))
+    if wanted & {"outside.cpu-packets", "outside.bytes"}:
+        direct, masqueraded = compare_with_masquerading(bench, has_offloads=False)
+        rows += [cpu_row("outside.cpu-packets", "the same in 1,500-byte packets", (direct, masqueraded)),
+                 paired_row("outside.bytes", "traffic of the entry node per kB of a download with direct return", "B", direct.entry_bytes_per_kb,
+                            masqueraded.entry_bytes_per_kb, MAX_BYTE_RATIO)]
+    if "outside.cpu-ipv6" in wanted:
+        rows.append(cpu_row("outside.cpu-ipv6", "CPU per kB of a download from a container over IPv6", compare_ipv6_with_ipv4(bench), baseline="IPv4"))
+    if "outside.cpu-release" in wanted:
+        if released := one_daemon.released_program():
+            rows.append(cpu_row("outside.cpu-release", "CPU per kB with direct return, in 1,500-byte packets", compare_with_release(bench, released),
+                                target=MAX_RELEASE_RATIO, baseline=one_daemon.RELEASE_BASELINE))
+        else:
+            bench.skip(["outside.cpu-release"], one_daemon.MISSING_RELEASE)
+    return [row for row in rows if row.id in wanted]

@@ -9,9 +9,12 @@ import os
 import pathlib
 
 from testkit import MUSTER, line_mentions, mentions, wait_until
+from testkit.outside import DUAL_STACK_DIRECT_RETURN, Site
 from testkit.overlay import NETWORK_CONFIG, Overlay
 from testkit.policy import Task, policy_config, policy_labels
 from testkit.programs import run
+from testkit.relay import App, new_sources
+from testkit.routing import CLIENT
 from testkit.skips import skip
 
 MODULES = pathlib.Path("/lib/modules", os.uname().release)
@@ -127,3 +130,17 @@ def test_check_and_status_name_the_ipvs_scheduler_of_a_policy(directory):
             node.configure(vip, lb='driver = "ipvs"')
         overlay.start()
         wait_for_status(overlay.nodes[0], "modprobe ip_vs_mh")
+
+
+def test_direct_return_names_its_ipv6_module_and_still_relays_ipv4():
+    with kernel_without("nft_dup_ipv6"), Site(1, DUAL_STACK_DIRECT_RETURN) as site:
+        node = site.nodes[0]
+        site.add_ipv6()
+        site.start()
+        site.route_through(node)
+        app = App(site)
+        app.launch(1)
+        app.wait_for_kernels()
+        assert new_sources(site.client, app.address, 1) == {CLIENT}
+        wait_for_status(node, "modprobe", "nft_dup_ipv6")
+        assert line_mentions(section(node.muster("check").stdout, "direct return"), "modprobe", "nft_dup_ipv6")
