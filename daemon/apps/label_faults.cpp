@@ -86,7 +86,7 @@ AppFactList find_masquerading_apps(const lb::Balancer& balancer, const AppTracke
     // A node that cannot relay has a problem of its own.
     if (!mode || mode->is_direct() || mode->reason == MasqueradeReason::cannot_relay) continue;
     if (mode->reason == MasqueradeReason::pending) continue;  // part of every app's start
-    if (mode->reason == MasqueradeReason::ipv6) continue;     // every named VIP has an IPv6 address
+    if (mode->reason == MasqueradeReason::ipv6) continue;     // the site may have no IPv6 clients
     if (!is_publisher && mode->reason != MasqueradeReason::disabled) continue;
     const std::string label = balancer.targets_of(vip).label;
     const std::string cause = "on node " + node + ", VIP " + label +

@@ -28,7 +28,7 @@ std::string explain(const ReturnMode& mode) {
     case MasqueradeReason::ipv6:
       return "IPv6 needs an IPv6 range in lb.outside, and muster 0.10.0 or later on all nodes";
     case MasqueradeReason::static_vip:
-      return "the backends of a static VIP are not tasks on nodes";
+      return "the backends of a [[vip]] entry receive the connections, and are not tasks on nodes";
     case MasqueradeReason::outside_vip_range:
       return "the address is not in lb.vip_range_v4 or lb.vip_range_v6; use a named VIP";
     case MasqueradeReason::canary:

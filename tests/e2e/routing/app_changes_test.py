@@ -164,3 +164,28 @@ def test_standby_keeps_direct_return_in_effect(site, app, change):
     wait_until(lambda: set(shares(app, 30)[0]) <= set(standby), "the standby serves")
     app.wait_for_kernels(standby)
     assert new_sources(site.client, app.address) == {CLIENT}
+
+
+def test_vip_entry_as_standby_causes_masquerading_only_while_it_serves(site, app):
+    entry = site.nodes[0]
+    site.servers.serve(site.router, 5400, "external")
+    app.launch(2)
+    with app.clients() as clients:
+        site.configure(entry, config=f'[[vip]]\nname = "{app.name}:80"\nframework = "marathon"\nbackends = ["{ROUTER}:5400"]\ncanary_percent = 0\n')
+        entry.reload()
+        try:
+            site.wait_for_backends(app.name, 2)
+            assert app.mode(entry) == "direct" and shares(app, 20) == ({app.tasks[0]: 20}, {CLIENT})
+            site.set_drained(app.tasks[0])
+            app.wait_for_mode("static_vip")
+            assert shares(app, 20) == ({"external": 20}, {entry.address})
+            site.set_drained(app.tasks[0], False)
+            app.wait_for_mode("direct")
+            app.wait_for_kernels()
+            assert shares(app, 20) == ({app.tasks[0]: 20}, {CLIENT})
+            assert clients.broken() == []
+            app.end(app.tasks[0])
+            wait_until(lambda: shares(app, 5) == ({"external": 5}, {entry.address}), "the standby serves an app without tasks")
+        finally:
+            site.configure(entry)
+            entry.reload()

@@ -242,6 +242,20 @@ TEST_CASE_FIXTURE(Planning, "direct return: a standby has no weight, unless a no
   CHECK(reason() == MasqueradeReason::canary);
 }
 
+TEST_CASE_FIXTURE(Planning, "direct return: a joined standby masquerades only while it serves") {
+  const Task main_task = task_on(2, 1);
+  Task joined = as_canary(task_on(250, 2, "11.0.0.1", false), 0);
+  joined.framework_id = FrameworkId{std::string{kJoinedVipFrameworkId}};
+  joined.agent_addresses.clear();
+  apply(added(main_task));
+  CHECK(apply(added(joined)).direct == std::set{vip});
+  Task drained = main_task;
+  drained.exclusion = Exclusion::drained;
+  CHECK(apply(changed(main_task, drained)).direct.empty());
+  CHECK(reason() == MasqueradeReason::static_vip);
+  CHECK(apply(changed(drained, main_task)).direct == std::set{vip});
+}
+
 TEST_CASE_FIXTURE(Planning, "direct return: a vacated node stays ranked while its daemon runs") {
   const std::vector<RankedNode> with_vacated{{node_address(2), 0}, {node_address(3), 1}};
   SUBCASE("its task ends") {
