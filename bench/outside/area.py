@@ -107,12 +107,15 @@ def take_turns(bench: Any, *downloads: Download) -> tuple[Download, ...]:
 def compare_with_masquerading(bench: Any, has_offloads: bool) -> tuple[Download, ...]:
     with contextlib.ExitStack() as stack:
         site = start_site(stack, has_offloads)
-        return take_turns(bench, *(download_from_host_task(site, stack, policy) for policy in ("direct_return", "")))
+        downloads = take_turns(bench, *(download_from_host_task(site, stack, policy) for policy in ("direct_return", "")))
+    return downloads
 
 
 def compare_with_release(bench: Any, released: object) -> tuple[Download, ...]:
     with contextlib.ExitStack() as stack:
-        return take_turns(bench, *(download_from_host_task(start_site(stack, False, muster), stack, "direct_return") for muster in (MUSTER, released)))
+        sites = [start_site(stack, False, muster) for muster in (MUSTER, released)]
+        downloads = take_turns(bench, *(download_from_host_task(site, stack, "direct_return") for site in sites))
+    return downloads
 
 
 def compare_ipv6_with_ipv4(bench: Any) -> tuple[Download, ...]:
@@ -129,7 +132,8 @@ def compare_ipv6_with_ipv4(bench: Any) -> tuple[Download, ...]:
             app.report(2, listener.getsockname()[1], "tcp", [address])
             app.wait_for_kernels()
             downloads.append(Download(site, stack, listener, app.address))
-        return take_turns(bench, *downloads)
+        take_turns(bench, *downloads)
+    return tuple(downloads)
 
 
 def paired_row(name: str, figure: str, unit: str, own: list[float], other: list[float], target: float | None = None, baseline: str = "Masquerading") -> Any:
