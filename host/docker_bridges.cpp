@@ -48,12 +48,14 @@ DockerProblems advise_on_dns(const DockerBridges& bridges, const IpAddress& serv
   constexpr std::uint16_t kPort = 53;
   const std::string address = server.to_string();
   const std::string nft = "ip daddr " + address + " th dport 53";
+  const std::string firewalld = "--add-rich-rule='rule family=ipv4 destination address=" + address +
+                                " service name=dns accept'";
   std::vector<network::RequiredFlow> flows;
   for (const DockerBridge& bridge : bridges) {
     if (!bridge.has_containers && is_user_defined_bridge(bridge.name)) continue;
     flows.push_back({"the DNS queries of Docker containers",
                      {first_container(bridge), server, bridge.name, {}, Protocol::udp, kPort},
-                     {{"-d " + address + " -p udp --dport 53", nft},
+                     {{"-d " + address + " -p udp --dport 53", nft, firewalld},
                       {"-d " + address + " -p tcp --dport 53", nft}}});
   }
   return network::check_firewall(flows);

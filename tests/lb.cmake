@@ -105,6 +105,7 @@ foreach(case docker docker-ipv6 docker-legacy docker-network firewalld firewalld
   muster_script_test("firewalls: ${case} coexists with muster" LABELS long TIMEOUT 600
     COMMAND firewalls/firewalls_test.py ${muster} ${PROJECT_SOURCE_DIR}/build/firewalls ${case})
 endforeach()
+muster_pytest("firewalls: the printed commands open firewalld for the overlay" firewalls/firewalld_overlay_test.py LABELS long TIMEOUT 600)
 muster_pytest("docker: names, VIPs and the overlay on two nodes" docker/docker_test.py SELECT "native and not long" LABELS docker TIMEOUT 600)
 muster_pytest("docker: direct return reaches a bridge container" docker/docker_return_test.py LABELS docker)
 muster_pytest("docker: restarts under load, and problems" docker/docker_test.py SELECT "native and long" LABELS long TIMEOUT 900)

@@ -20,6 +20,8 @@ muster_pytest("network: faults are repaired or reported" e2e/network/network_hea
 muster_pytest("network: containers survive changes of ranges, addresses and routes" e2e/network/network_changes_test.py TIMEOUT 500)
 muster_pytest("network: running containers keep working" e2e/network/network_running_test.py TIMEOUT 500)
 muster_pytest("network: host firewalls are reported or opened" e2e/network/network_firewall_test.py TIMEOUT 400)
+muster_pytest("network: a firewall that blocks the overlay closes the gate, also in an owned table" e2e/network/overlay_gate_test.py
+  LABELS extended TIMEOUT 400)
 muster_pytest("network: nodes migrate from the DC/OS overlay one at a time" e2e/network/network_adopt_test.py)
 muster_pytest("network: containers with two networks resolve names while their daemon is stopped" e2e/network/container_dns_test.py)
 muster_pytest("network: a saved nftables ruleset loads and carries traffic" e2e/network/saved_ruleset_test.py)

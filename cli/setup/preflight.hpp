@@ -50,4 +50,7 @@ std::vector<PreflightResult> check_connections(const config::Config&);
 int preflight(const std::string& config_file, bool json,
               const std::function<std::vector<std::string>()>& check_config);
 
+/// Returns the effect of lb.forward_accept on the flows that it covers.
+network::ForwardAccept forward_accept_of(const config::Config& config);
+
 }  // namespace muster::cli

@@ -78,15 +78,12 @@ std::vector<PreflightResult> advise_on_ingress_ports(const config::Config& confi
         !listener.address || listener.address->is_unspecified() || listener.address == own;
     if (listener.kind != config::Listener::Kind::haproxy || !is_on_node_address) continue;
     if (!keys.insert(listener.key).second) continue;
-    const auto ports = [&listener](char separator) {
-      std::string first = std::to_string(listener.first.number());
-      if (listener.first == listener.last) return first;
-      return first + separator + std::to_string(listener.last.number());
-    };
+    std::string ports = std::to_string(listener.first.number());
+    if (listener.first != listener.last) ports += '-' + std::to_string(listener.last.number());
     const network::RequiredFlow flow{
-        "outside clients' connections to port " + ports('-') + " (" + listener.key + ')',
+        "outside clients' connections to port " + ports + " (" + listener.key + ')',
         {client, *own, route->link, {}, Protocol::tcp, listener.first.number()},
-        {{"-p tcp --dport " + ports(':'), "tcp dport " + ports('-')}}};
+        {network::accept_ports(Protocol::tcp, listener.first.number(), listener.last.number())}};
     add_findings(PreflightResult::Level::advice, network::check_firewall({flow}), advice);
   }
   return advice;

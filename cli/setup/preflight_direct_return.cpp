@@ -125,16 +125,17 @@ void advise_on_client_firewall(const Config& config, const IpAddress& own, const
 }
 
 void check_tunnel_port(const Config& config, std::vector<PreflightResult>& found) {
-  if (config.lb.forward_accept) return;  // the daemon opens the port
   auto packet = packet_from_peer(config);
   if (!packet) return;
   packet->protocol = Protocol::udp;
   packet->port = lb::kReturnPort;
   const std::string port = std::to_string(lb::kReturnPort);
-  const network::RequiredFlow flow{"the tunnel of direct return (UDP port " + port + ')',
-                                   *packet,
-                                   {{"-p udp --dport " + port, "udp dport " + port}}};
-  add_findings(PreflightResult::Level::missing, network::check_firewall({flow}, true), found);
+  const network::RequiredFlow flow{
+      "the tunnel of direct return (UDP port " + port + ')',
+      *packet,
+      {network::accept_ports(Protocol::udp, lb::kReturnPort, lb::kReturnPort)}};
+  add_findings(PreflightResult::Level::missing,
+               network::check_firewall({flow}, forward_accept_of(config)), found);
 }
 
 }  // namespace

@@ -102,17 +102,11 @@ void check_packet_path(const Config& config, std::vector<PreflightResult>& found
   const std::uint32_t link_mtu = network::mtu_of_address(self);
   if (const auto problem = network::check_mtu(config.networks.all, self, link_mtu))
     add_missing({*problem}, found);
-  // With lb.forward_accept, the daemon adds the rules.
-  const bool checks_firewall = !config.lb.enabled || !config.lb.forward_accept;
+  const network::FirewallCheck check{self, config.node.agent_port(), forward_accept_of(config)};
   if (config.networks.direct != "off") {
     node.direct_interface = network::interface_with_address(self);
-    const network::FirewallCheck check{.self = self, .suggest_forward_accept = config.lb.enabled};
-    add_missing(
-        network::check_direct_routing(node, checks_firewall ? std::optional{check} : std::nullopt),
-        found);
+    add_missing(network::check_direct_routing(node, check), found);
   }
-  if (!checks_firewall) return;
-  const network::FirewallCheck check{self, config.node.agent_port(), config.lb.enabled};
   add_findings(PreflightResult::Level::advice, network::check_firewall(node, check), found);
 }
 
@@ -144,11 +138,15 @@ void add_daemon_problems(const Config& config, std::vector<PreflightResult>& fou
       cli::fetch_or_empty<api::Networks>({.daemon = http_address(config)}, "/v1/networks");
   for (const std::string& problem : overlay.problems) {
     const std::string text = cli::printable(problem);
-    const auto repeats = [&text](const PreflightResult& finding) {
-      return text.starts_with(finding.what);
-    };
-    if (std::ranges::none_of(found, repeats))
+    const auto same = std::ranges::find_if(found, [&text](const PreflightResult& finding) {
+      return text.starts_with(finding.what) ||
+             finding.what.starts_with(text.substr(0, text.find(';')));
+    });
+    if (same == found.end()) {
       found.push_back({PreflightResult::Level::missing, text, ""});
+    } else {
+      same->level = PreflightResult::Level::missing;
+    }
   }
 }
 
@@ -237,6 +235,12 @@ void add_findings(PreflightResult::Level level, const std::vector<network::PathP
   }
 }
 
+network::ForwardAccept forward_accept_of(const Config& config) {
+  if (!config.lb.enabled) return network::ForwardAccept::ignored;
+  return config.lb.forward_accept ? network::ForwardAccept::assumed
+                                  : network::ForwardAccept::suggested;
+}
+
 std::vector<PreflightResult> advise_on_vip_firewall(const Config& config,
                                                     const std::string& driver) {
   constexpr Port kAnyPort = *Port::from(31'000);
@@ -249,11 +253,14 @@ std::vector<PreflightResult> advise_on_vip_firewall(const Config& config,
     // The interface names are placeholders, so that no rule for a real interface matches.
     firewall::Packet packet{other, vip.address, "a-bridge", {}, Protocol::tcp, kAnyPort.number()};
     if (driver == "ipvs") {  // it takes the packet in the input hook
-      add_findings(PreflightResult::Level::advice,
-                   network::check_firewall({{description, packet, {{"-d " + range, match}}}}),
-                   advice);
+      const std::string firewalld = std::string{"--add-rich-rule='rule family="} +
+                                    (vip.address.is_v4() ? "ipv4" : "ipv6") +
+                                    " destination address=" + range + " accept'";
+      add_findings(
+          PreflightResult::Level::advice,
+          network::check_firewall({{description, packet, {{"-d " + range, match, firewalld}}}}),
+          advice);
     }
-    if (config.lb.forward_accept) continue;
     packet = {.source = other,
               .destination = other,
               .in = "a-bridge",
@@ -261,8 +268,10 @@ std::vector<PreflightResult> advise_on_vip_firewall(const Config& config,
               .port = kAnyPort.number(),
               .before_dnat = vip};
     const network::AcceptRule rule{"-m conntrack --ctorigdst " + range, "ct original " + match};
-    add_findings(PreflightResult::Level::advice,
-                 network::check_firewall({{description, packet, {rule}}}, true), advice);
+    add_findings(
+        PreflightResult::Level::advice,
+        network::check_firewall({{description, packet, {rule}}}, forward_accept_of(config)),
+        advice);
   }
   return advice;
 }
@@ -284,7 +293,8 @@ std::optional<firewall::Packet> packet_from_peer(const Config& config) {
 }
 
 std::vector<PreflightResult> advise_on_task_ports(const Config& config) {
-  constexpr std::uint16_t kFirstTaskPort = 31'000;  // the default of Mesos
+  constexpr std::uint16_t kFirstTaskPort = 31'000;  // the default range of Mesos
+  constexpr std::uint16_t kLastTaskPort = 32'000;
   std::vector<PreflightResult> advice;
   const auto packet = packet_from_peer(config);
   if (!packet) return advice;
@@ -294,12 +304,12 @@ std::vector<PreflightResult> advise_on_task_ports(const Config& config) {
     required.packet.port = port;
     return required;
   };
-  const std::string agent_port = std::to_string(config.node.agent_port());
+  const std::uint16_t agent_port = config.node.agent_port();
   const auto problems = network::check_firewall(
-      {flow("other nodes' connections to the Mesos agent", config.node.agent_port(),
-            {"-p tcp --dport " + agent_port, "tcp dport " + agent_port}),
+      {flow("other nodes' connections to the Mesos agent", agent_port,
+            network::accept_ports(Protocol::tcp, agent_port, agent_port)),
        flow("other nodes' connections to tasks", kFirstTaskPort,
-            {"-p tcp --dport 31000:32000", "tcp dport 31000-32000"})});
+            network::accept_ports(Protocol::tcp, kFirstTaskPort, kLastTaskPort))});
   add_findings(PreflightResult::Level::advice, problems, advice);
   return advice;
 }

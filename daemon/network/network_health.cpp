@@ -46,6 +46,7 @@ void add_local_problems(const OverlayState& state, std::vector<std::string>& pro
     add_path_problems(kernel.routing_problems, problems);
     if (kernel.direct_problems) add_path_problems(*kernel.direct_problems, problems);
   }
+  add_path_problems(state.firewall.problems(), problems);
   add_path_problems(state.agent_problems, problems);
   if (!state.dns_error.empty()) problems.push_back(state.dns_error);
   if (!state.disk_error.empty()) problems.push_back("cannot write node.json: " + state.disk_error);

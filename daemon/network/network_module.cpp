@@ -115,6 +115,9 @@ void NetworkModule::start(TaskGroup& tasks) {
   tasks.spawn(state_.prober.run());
   tasks.spawn(adopt());
   tasks.spawn(watch_agent());
+  tasks.spawn(runtime_.checks.repeat(
+      {"overlay_firewall", OverlayFirewall::kInterval, {HostEvent::firewall, HostEvent::gate}},
+      [this](CheckRun& run) { return state_.firewall.check(run); }));
 }
 
 void NetworkModule::reload() {
@@ -353,15 +356,17 @@ void NetworkModule::apply() {
   std::ranges::sort(input.local_addresses);
   for (const auto& [address, part] : state_.announcements)
     input.announced_mtus.emplace(address, part.mtu);
-  network::OverlaySpec spec{
-      .plan = plan_tunnel(input),
-      .networks = config_.networks.all,
-      .local_subnets = {},
-      .node = {},
-      .directory = {},
-      .suggest_forward_accept = config_.lb.enabled && !config_.lb.forward_accept};
+  network::OverlaySpec spec{.plan = plan_tunnel(input),
+                            .networks = config_.networks.all,
+                            .local_subnets = {},
+                            .node = {},
+                            .directory = {},
+                            .forward_accept = config_.lb.enabled && !config_.lb.forward_accept
+                                                  ? network::ForwardAccept::suggested
+                                                  : network::ForwardAccept::ignored};
   update_probed_paths(input, spec.plan);
   spec.node = state_.node_file(spec.plan.mtu);
+  update_firewall_check(input, spec);
   container_settings_.add_to(spec.node, config_, state_.subnets.all(), state_.announcements);
   for (const network::NodeNetwork& network : spec.node.networks) {
     spec.local_subnets.insert(spec.local_subnets.end(), network.subnets.begin(),
@@ -447,6 +452,21 @@ void NetworkModule::update_probed_paths(const network::TunnelInput& input,
   state_.prober.set_paths(std::move(all));
 }
 
+/// Uses the first and the last live peer. Omits the Mesos agent's port, which an operator may close
+/// to containers on purpose.
+void NetworkModule::update_firewall_check(const network::TunnelInput& input,
+                                          const network::OverlaySpec& spec) {
+  network::FirewallCheck check{.self = input.self, .forward_accept = spec.forward_accept};
+  for (const network::OwnedSubnet& one : input.subnets) {
+    if (one.node == input.self || !state_.announcements.contains(one.node)) continue;
+    if (check.peers.size() == 2) check.peers.pop_back();
+    check.peers.push_back({{one.node, *Port::from(input.port)}, one.subnet});
+  }
+  if (state_.firewall.set_input(spec.node, std::move(check))) {
+    runtime_.checks.notify(HostEvent::firewall);
+  }
+}
+
 /// Serves DNS on the gateway addresses, which exist once the tunnel is up.
 void NetworkModule::serve_dns() {
   state_.dns_error.clear();
@@ -521,6 +541,7 @@ void NetworkModule::add_status(api::Status& status, TimePoint /*now*/) const {
 
 void NetworkModule::check_health(HealthReport& report) {
   check_networks(network_problems(state_), report);
+  if (state_.is_configured()) state_.firewall.add_gate_reasons(report);
 }
 
 }  // namespace muster::daemon

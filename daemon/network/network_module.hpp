@@ -80,6 +80,7 @@ class NetworkModule final : public Module, private ShardOwner {
   void apply();
   void set_node_file(network::NodeFile file);
   void update_probed_paths(const network::TunnelInput& input, const network::TunnelPlan& plan);
+  void update_firewall_check(const network::TunnelInput& input, const network::OverlaySpec& spec);
   void serve_dns();
   void write_files();
 

@@ -11,6 +11,7 @@
 #include "cluster/core/subnets.hpp"
 #include "daemon/config.hpp"
 #include "daemon/network/direct_routing.hpp"
+#include "daemon/network/overlay_firewall.hpp"
 #include "lb/core/forward.hpp"
 #include "network/io/overlay/overlay.hpp"
 #include "network/io/overlay/pmtu_prober.hpp"
@@ -47,6 +48,7 @@ struct OverlayState {
   std::vector<std::string> unconfigured = {};      // live members that configure no network
   std::map<IpAddress, TimePoint> down_since = {};  // participants whose host is down
 
+  OverlayFirewall firewall = {};
   std::vector<network::PathProblem> agent_problems = {};
   std::string dns_error = {};
   std::string disk_error = {};

@@ -10,6 +10,7 @@ namespace {
 
 constexpr std::string_view kToContainers = ": containers ";
 constexpr std::string_view kFromContainers = ": from containers ";
+constexpr std::string_view kDockerNftablesTable = "docker-bridges";
 
 /// Whether `says` holds for a chain that packets get to from `from`, over `ways`.
 bool anywhere(const Table& table, const std::string& from, bool Chain::*says,
@@ -186,7 +187,10 @@ Plan plan(const std::vector<Table>& tables, const Acceptance& acceptance, std::s
   for (std::size_t i = 0; i < tables.size(); ++i) {
     const Table& table = tables[i];
     std::map<std::string, std::vector<Accepted>> rules;  // by chain
-    const std::vector<Accepted> wanted = rules_for(acceptance, table.kind, false);
+    std::vector<Accepted> wanted = rules_for(acceptance, table.kind, false);
+    // This table drops only the packets of Docker's own bridges. The overlay's rules would precede
+    // its verdict maps, and so open the internal networks.
+    if (table.name == kDockerNftablesTable) wanted = docker_rules(wanted, {});
     const std::vector<Accepted> input = rules_for(acceptance, table.kind, true);
     for (const auto& [name, chain] : table.chains) {
       if (chain.on_input && !input.empty() && drops_by_default(table, name, chain))

@@ -19,9 +19,10 @@ class Programs:
     """Where the daemons live: the node's network namespace, and a file system that is this machine's with `unpacked` laid over it, and what is
     written kept in memory. Goes with its first process, and with it all that was started there."""
 
-    def __init__(self, room, unpacked, iptables="nft"):
+    def __init__(self, room, unpacked, iptables="nft", node=NODE):
         self.room, self.unpacked, self.iptables, self.daemons = room, pathlib.Path(unpacked), iptables, {}
         self.first = self.parent = None
+        self.node = node
 
     def __enter__(self):
         try:
@@ -42,7 +43,7 @@ class Programs:
                     # As the package's installation does, for polkit where there is one.
                     + "ln -sf org.fedoraproject.FirewallD1.server.policy.choice /usr/share/polkit-1/actions/org.fedoraproject.FirewallD1.policy && "
                     + f"touch {ready} && exec /usr/bin/python3 -c '{INIT}'")
-        self.parent = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "nsenter", namespace(NODE), "unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child",
+        self.parent = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "nsenter", namespace(self.node), "unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child",
                                         "--mount-proc", "sh", "-c", commands], stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
         end = time.monotonic() + LIMIT
         while not ready.exists():

@@ -10,9 +10,10 @@ import signal
 import socket
 import subprocess
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any, TypeVar
 
+from . import mesos
 from .api import Api
 from .cni import PLUGIN, Json, Plugin, host_link
 from .logs import watch_log
@@ -96,13 +97,13 @@ class Node(Host):
         self.sysctl("net.ipv4.ip_forward", 1)
         self.configure(config)
 
-    def configure(self, config: str, lb: str = "enabled = false") -> None:
+    def configure(self, config: str, lb: str = "enabled = false", upstreams: str = f'"{UPSTREAM}"') -> None:
         """Writes the configuration file: the common settings, the keys of [lb], and the sections in `config`."""
         self.config_path.write_text(f"""
 state.directory = "{self.directory}"
 control.socket = ""
 dns.listen = "127.0.0.1"
-dns.upstreams = "{UPSTREAM}"
+dns.upstreams = {upstreams}
 node.address = "{self.address}"
 [lb]
 {lb}
@@ -324,3 +325,32 @@ class Overlay:
     def wait_for_convergence(self, nodes: Iterable[Node] = ()) -> None:
         __tracebackhide__ = True
         wait_until(lambda: self.has_converged(nodes), "the nodes agree on their subnets, and their tunnels work")
+
+
+@contextlib.contextmanager
+def serving_overlay(*lb_settings: str, config: str = NETWORK_CONFIG, start: bool = True) -> Iterator[Overlay]:
+    """Yields one node for each text of [lb] keys. The nodes have a stub master, so `muster status --wait` can pass."""
+    config += '[mesos]\nmasters = "http://127.0.0.1:5050"\n'
+    with Overlay(len(lb_settings), start=False) as overlay, contextlib.ExitStack() as masters:
+        for node, lb in zip(overlay.nodes, lb_settings):
+            node.ip(f"route add default via {UPSTREAM}")
+            node.configure(config, lb=f"namespace_folders = []\n{lb}", upstreams="[]")
+            with node.entered():
+                masters.enter_context(mesos.StubMaster(mesos.state([mesos.agent(one.address) for one in overlay.nodes[:1]])))
+        if start:
+            overlay.start()
+            if "[network." in config:
+                overlay.wait_for_convergence()
+        yield overlay
+
+
+def gate_fails(node: Node, *causes: object) -> str:
+    """Waits until `muster status --wait` names the causes, and returns its errors. It must not pass in the meantime."""
+    __tracebackhide__ = True
+
+    def reasons() -> str:
+        done = node.run(MUSTER, "status", "--wait", 1)
+        assert done.returncode != 0, done.stdout
+        return done.stderr if mentions(done.stderr, *causes) else ""
+
+    return wait_until(reasons, f"the gate names {causes}", interval=0.1, detail=lambda: node.get("/v1/status")["waiting_for"])

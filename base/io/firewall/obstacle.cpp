@@ -18,7 +18,17 @@ struct Hop {
   std::string out;
 };
 
-std::string fix_for(const Connection& connection, const ChainName& chain, std::uint32_t hook) {
+/// Returns the options of firewall-cmd that accept a container's connection.
+std::vector<std::string> firewalld_options(const Connection& connection, const Packet& packet) {
+  const std::string& link = connection.client_link;
+  if (link.empty() || packet.is_response) return {};
+  if (link.starts_with("mu")) return {kTrustOverlayInterfaces};
+  return {"--zone=trusted --add-interface=" + link};
+}
+
+std::string fix_for(const Connection& connection, const Packet& packet, const ChainName& chain,
+                    std::uint32_t hook) {
+  if (chain.is_owned) return *chain.fix_in_owner(firewalld_options(connection, packet));
   std::string fix = "exempt this traffic in that chain";
   if (hook != NF_INET_FORWARD || chain.chain == kDockerUserChain) return fix;
   return connection.has_forward_accept ? fix + ", or in a chain that it calls"
@@ -34,7 +44,7 @@ Obstacle find_chain(Ruleset& rules, const Connection& connection, Packet packet,
     if (chains.empty()) continue;
     return "firewall chain " + chains.front().to_string() +
            (packet.is_response ? " blocks the responses; " : " blocks them; ") +
-           fix_for(connection, chains.front(), hop.hook);
+           fix_for(connection, packet, chains.front(), hop.hook);
   }
   return std::nullopt;
 }

@@ -9,6 +9,7 @@
 #include "base/io/nft/fields.hpp"
 #include "base/io/nft/table_names.hpp"
 #include "base/io/nft/table_writer.hpp"
+#include "base/io/nft/tables.hpp"
 #include "base/io/state_file.hpp"
 
 namespace muster::firewall {
@@ -79,6 +80,19 @@ Result<std::map<TableKey, Chains>> read_chains(netlink::Socket& socket) {
   const auto restart = [&tables] { tables.clear(); };
   if (const auto done = socket.dump(out.bytes(), restart, add_chain); !done) return done.error();
   return tables;
+}
+
+Result<std::map<TableKey, std::uint32_t>> read_table_flags(netlink::Socket& socket) {
+  std::map<TableKey, std::uint32_t> flags;
+  const auto add_table = [&flags](const netlink::Message& message) {
+    const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
+    const TableKey key{message.fixed<nfgenmsg>().value_or(nfgenmsg{}).nfgen_family,
+                       netlink::find(attributes, NFTA_TABLE_NAME).text()};
+    flags[key] = netlink::find(attributes, NFTA_TABLE_FLAGS).u32_be().value_or(0);
+  };
+  const auto done = nft::read_objects(socket, NFPROTO_UNSPEC, NFT_MSG_GETTABLE, {}, {}, add_table);
+  if (!done) return done.error();
+  return flags;
 }
 
 Result<void> read_rules(netlink::Socket& socket, const TableKey& table, std::string_view chain,

@@ -56,6 +56,9 @@ using Chains = std::map<std::string, Chain>;
 /// Returns the chains of all ip, ip6 and inet tables except muster's.
 Result<std::map<TableKey, Chains>> read_chains(netlink::Socket& socket);
 
+/// Returns the flags (NFT_TABLE_F_*) of all tables.
+Result<std::map<TableKey, std::uint32_t>> read_table_flags(netlink::Socket& socket);
+
 /// Calls `each` for the rules of one chain, or of the whole table if `chain` is empty. If the
 /// dump is interrupted, calls `restart` and begins again. A missing table has no rules.
 Result<void> read_rules(netlink::Socket& socket, const TableKey& table, std::string_view chain,

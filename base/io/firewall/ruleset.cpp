@@ -38,6 +38,20 @@ Packet untranslated(Packet packet) {
 
 }  // namespace
 
+std::optional<std::string> ChainName::fix_in_owner(
+    const std::vector<std::string>& firewalld_options) const {
+  // A reload of firewalld deletes foreign rules, even if it does not own its table.
+  if (table == "firewalld" && !firewalld_options.empty()) {
+    std::string commands = "run: ";
+    for (const std::string& options : firewalld_options) {
+      commands += "firewall-cmd --permanent " + options + " && ";
+    }
+    return commands + "firewall-cmd --reload";
+  }
+  if (!is_owned) return std::nullopt;
+  return "allow this traffic in the program that owns that table";
+}
+
 /// Follows one packet through one table, along every branch that it might take.
 class Ruleset::Trace {
  public:
@@ -171,19 +185,14 @@ Result<Ruleset> Ruleset::read() {
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   auto chains = socket ? read_chains(*socket) : socket.error();
   if (!chains) return chains.error();
+  const auto all_flags = read_table_flags(*socket);
+  if (!all_flags) return all_flags.error();
   Ruleset ruleset{*std::move(socket)};
-  const auto add_if_active = [&](const netlink::Message& message) {
-    const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
-    const std::uint32_t flags = netlink::find(attributes, NFTA_TABLE_FLAGS).u32_be().value_or(0);
-    const auto table =
-        chains->find({message.fixed<nfgenmsg>().value_or(nfgenmsg{}).nfgen_family,
-                      std::string{netlink::find(attributes, NFTA_TABLE_NAME).text()}});
-    if (table == chains->end() || (flags & NFT_TABLE_F_DORMANT) != 0) return;
-    ruleset.tables_.emplace(table->first, Table{std::move(table->second)});
-  };
-  const auto done =
-      nft::read_objects(ruleset.socket_, NFPROTO_UNSPEC, NFT_MSG_GETTABLE, {}, {}, add_if_active);
-  if (!done) return done.error();
+  for (const auto& [key, flags] : *all_flags) {
+    const auto table = chains->find(key);
+    if (table == chains->end() || (flags & NFT_TABLE_F_DORMANT) != 0) continue;
+    ruleset.tables_.emplace(key, Table{std::move(table->second), (flags & NFT_TABLE_F_OWNER) != 0});
+  }
   return ruleset;
 }
 
@@ -207,8 +216,8 @@ std::vector<ChainName> Ruleset::blocking_chains(const Packet& packet, std::uint3
       const Trace::Outcome outcome = trace.run(name);
       if (outcome.may_accept || (outcome.may_return && !chain.policy_drops)) continue;
       blocking.push_back({family_name(key.first), key.second,
-                          trace.was_dropped_in(kDockerUserChain) ? kDockerUserChain : name,
-                          is_nat});
+                          trace.was_dropped_in(kDockerUserChain) ? kDockerUserChain : name, is_nat,
+                          table.is_owned});
     }
   }
   return blocking;

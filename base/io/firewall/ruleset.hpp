@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -15,13 +16,20 @@ namespace muster::firewall {
 /// Has the operator's rules on a host with Docker. `lb.forward_accept` does not override them.
 inline constexpr const char* kDockerUserChain = "DOCKER-USER";
 
+/// The options of firewall-cmd that accept the traffic from muster-cni's interfaces and the tunnel.
+inline constexpr const char* kTrustOverlayInterfaces = "--zone=trusted --add-interface=mu+";
+
 struct ChainName {
   std::string family;  // ip, ip6 or inet
   std::string table;
   std::string chain;
   bool is_nat = false;
+  bool is_owned = false;  // only the program that created the table can change it
 
   std::string to_string() const { return family + ' ' + table + ' ' + chain; }
+  /// Returns how to allow traffic in the program that manages the table, or nothing if the operator
+  /// can add a rule directly. Each option is for one call of firewall-cmd.
+  std::optional<std::string> fix_in_owner(const std::vector<std::string>& firewalld_options) const;
   friend auto operator<=>(const ChainName&, const ChainName&) = default;
 };
 
@@ -42,6 +50,7 @@ class Ruleset {
  private:
   struct Table {
     Chains chains;
+    bool is_owned = false;
     std::optional<std::map<std::string, std::vector<std::vector<std::uint8_t>>>> rules = {};
   };
   class Trace;

@@ -296,6 +296,11 @@ Result<std::vector<Table>> read(netlink::Socket& socket, std::string_view tag) {
   return tables;
 }
 
+bool is_owned(netlink::Socket& socket, const Table& table) {
+  auto flags = rules::read_table_flags(socket);
+  return flags && ((*flags)[{number_of(table.kind), table.name}] & NFT_TABLE_F_OWNER) != 0;
+}
+
 void write(netlink::Writer& out, netlink::Socket& socket, const Table& table,
            const forward::Edit& edit, std::string_view tag) {
   for (const std::uint64_t handle : edit.remove) {

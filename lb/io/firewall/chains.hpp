@@ -26,4 +26,7 @@ Result<std::vector<forward::Table>> read(netlink::Socket& socket, std::string_vi
 void write(netlink::Writer& out, netlink::Socket& socket, const forward::Table& table,
            const forward::Edit& edit, std::string_view tag);
 
+/// Returns true if only the program that created the table can change it.
+bool is_owned(netlink::Socket& socket, const forward::Table& table);
+
 }  // namespace muster::lb::firewall

@@ -46,6 +46,8 @@ Result<ForwardAccept::Done> ForwardAccept::run(const forward::Acceptance& accept
     if (written) continue;
     done.failed.push_back(i);
     if (written.error().value() == ENOENT) continue;  // gone meanwhile, which we are told as news
+    // The refusal continues after the owner has allowed the traffic, so it is no error.
+    if (written.error().value() == EPERM && firewall::is_owned(*socket_, table)) continue;
     done.refusal = written.error();
     done.refused.push_back(name_of(table, edit.chain) + ": " + written.error().message() +
                            (socket_->detail().empty() ? "" : " (" + socket_->detail() + ")"));

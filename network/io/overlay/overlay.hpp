@@ -27,7 +27,7 @@ struct OverlaySpec {
   std::vector<Prefix> local_subnets;  // this node's subnets
   NodeFile node;
   std::string directory;  // the directory shared with muster-cni; may be empty
-  bool suggest_forward_accept = false;
+  ForwardAccept forward_accept = ForwardAccept::ignored;
   std::uint32_t uplink = 0;                          // the index of `node.direct_interface`
   std::optional<DirectSenders> direct_senders = {};  // empty if MAC addresses are not checked
   friend bool operator==(const OverlaySpec&, const OverlaySpec&) = default;

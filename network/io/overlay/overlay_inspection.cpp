@@ -45,8 +45,7 @@ Inspection inspect_overlay(const OverlaySpec& spec, bool tunnel_works) {
   }
   if (!spec.node.direct_interface.empty()) {
     inspection.direct = check_direct_routing(
-        spec.node, FirewallCheck{.self = spec.plan.self,
-                                 .suggest_forward_accept = spec.suggest_forward_accept});
+        spec.node, FirewallCheck{.self = spec.plan.self, .forward_accept = spec.forward_accept});
   }
   inspection.links = *std::move(links);
   return inspection;

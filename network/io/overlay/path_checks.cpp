@@ -105,8 +105,7 @@ std::vector<PathProblem> check_forwarding(const NodeFile& node, const IpAddress&
   return problems;
 }
 
-std::vector<PathProblem> check_direct_routing(const NodeFile& node,
-                                              std::optional<FirewallCheck> check) {
+std::vector<PathProblem> check_direct_routing(const NodeFile& node, FirewallCheck check) {
   const std::string& uplink = node.direct_interface;
   std::vector<PathProblem> problems;
   if (has_strict_rp_filter(uplink) || has_strict_rp_filter(kTunnelDevice)) {
@@ -119,11 +118,9 @@ std::vector<PathProblem> check_direct_routing(const NodeFile& node,
     problems.push_back(
         {"IP forwarding is disabled on " + uplink, "run: sysctl -w " + *setting + "=1"});
   }
-  if (check) {
-    check->direct = true;
-    const auto firewall = check_firewall(node, *check);
-    problems.insert(problems.end(), firewall.begin(), firewall.end());
-  }
+  check.direct = true;
+  const auto firewall = check_firewall(node, check);
+  problems.insert(problems.end(), firewall.begin(), firewall.end());
   for (PathProblem& problem : problems) {
     problem.description = "network.direct has no effect: " + problem.description;
   }

@@ -19,6 +19,7 @@ namespace muster::network {
 struct PathProblem {
   std::string description;
   std::string remedy;
+  bool is_owned_chain = false;  // the cause is in a firewall table that muster cannot change
   friend bool operator==(const PathProblem&, const PathProblem&) = default;
 };
 
@@ -40,11 +41,15 @@ std::vector<PathProblem> check_policy_routing(netlink::Socket& socket, const Nod
                                               const TunnelPlan& plan,
                                               const std::vector<LocalContainer>& containers);
 
-/// The conditions of an accept rule, in both syntaxes.
+/// The conditions of an accept rule, in each syntax.
 struct AcceptRule {
   std::string iptables;
   std::string nft;
+  std::string firewalld = {};  // options of firewall-cmd; empty if it has no equivalent
 };
+
+/// Returns the rule for a range of destination ports.
+AcceptRule accept_ports(Protocol protocol, std::uint16_t first, std::uint16_t last);
 
 struct RequiredFlow {
   std::string description;
@@ -52,25 +57,38 @@ struct RequiredFlow {
   std::vector<AcceptRule> rules;
 };
 
+/// How lb.forward_accept affects a check. It never opens a table that another program owns.
+enum class ForwardAccept : std::uint8_t {
+  ignored,    // it does not cover the flows, or its rules are already in place
+  suggested,  // it is off, and would help
+  assumed,    // it is on, so the daemon will add its rules
+};
+
 /// Reports each firewall chain that drops any of the flows, with the rules to add. Reports nothing
 /// if the firewall is unreadable.
 std::vector<PathProblem> check_firewall(const std::vector<RequiredFlow>& flows,
-                                        bool suggest_forward_accept = false);
+                                        ForwardAccept forward_accept = ForwardAccept::ignored);
 
 struct FirewallCheck {
+  struct Peer {
+    Endpoint tunnel;
+    Prefix subnet;
+    friend bool operator==(const Peer&, const Peer&) = default;
+  };
+
   IpAddress self;
-  std::uint16_t agent_port = 0;         // of the local Mesos agent, which executors connect to
-  bool suggest_forward_accept = false;  // whether setting lb.forward_accept would help
-  bool direct = false;                  // checks the traffic on direct routes instead
+  std::uint16_t agent_port = 0;  // of the local Mesos agent, which executors connect to; 0 skips it
+  ForwardAccept forward_accept = ForwardAccept::ignored;
+  bool direct = false;           // checks the traffic on direct routes instead
+  std::vector<Peer> peers = {};  // the tunnel counts as blocked only if that holds for all of them
+  friend bool operator==(const FirewallCheck&, const FirewallCheck&) = default;
 };
 
 /// The same for the traffic of the overlay's containers.
 std::vector<PathProblem> check_firewall(const NodeFile& node, const FirewallCheck& check);
 
 /// Reports the settings and firewall chains that would drop traffic on direct routes through
-/// `node.direct_interface`. A probe cannot find these, because it ends at the node. Skips
-/// the firewall if `check` is empty.
-std::vector<PathProblem> check_direct_routing(const NodeFile& node,
-                                              std::optional<FirewallCheck> check);
+/// `node.direct_interface`. A probe cannot find these, because it ends at the node.
+std::vector<PathProblem> check_direct_routing(const NodeFile& node, FirewallCheck check);
 
 }  // namespace muster::network

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from testkit import require_programs, wait_until
-from testkit.overlay import NETWORK_CONFIG, Overlay, network_config
+from testkit import LIMIT, require_programs, wait_until
+from testkit.overlay import NETWORK_CONFIG, Overlay, network_config, serving_overlay
 from testkit.text import mentions
 
 DOCKER = """
@@ -151,3 +151,31 @@ def test_forward_accept_opens_the_firewall_and_cleanup_restores_it(firewall, lis
         done = one.muster("cleanup")
         assert done.returncode == 0, done
         assert one.ruleset() == original_ruleset
+
+
+def test_dockers_nftables_backend_keeps_overlay_containers_out_of_internal_networks():
+    """The table has the structure that Docker 29 documents, with one internal bridge that has a VIP's backend."""
+    vip = '[[vip]]\nname = "private:80"\nbackends = ["172.30.0.2:9"]\n'
+    with serving_overlay("forward_accept = true", config=NETWORK_CONFIG + vip) as overlay:
+        node, inside = overlay.nodes[0], overlay.add_host()
+        node.ip("link add br-private up type bridge", "address add 172.30.0.1/24 dev br-private",
+                f"link add port0 up master br-private type veth peer name eth0 netns {inside.name}")
+        inside.ip("link set eth0 up", "address add 172.30.0.2/24 dev eth0", "route add default via 172.30.0.1")
+        container = overlay.add_container(node)
+        with inside.open_socket() as server:
+            server.bind(("", 9))
+            server.listen()
+            wait_until(lambda: container.reaches("172.30.0.2"), "the bridge is open without Docker's rules")
+            node.sh("""nft -f - <<EOF
+table ip docker-bridges {
+  chain to_private { ct state established,related accept; iifname != "br-private" drop; }
+  chain from_private { ct state established,related accept; oifname != "br-private" drop; }
+  map inbound { type ifname : verdict; elements = { "br-private" : jump to_private }; }
+  map outbound { type ifname : verdict; elements = { "br-private" : jump from_private }; }
+  chain filter-FORWARD { type filter hook forward priority filter; oifname vmap @inbound; iifname vmap @outbound; }
+}
+EOF""")
+            wait_until(lambda: "muster: VIPs" in node.sh("nft list table ip docker-bridges"), "muster adds its rules")
+            assert not container.reaches("172.30.0.2") and not inside.reaches(container.address)
+            with container.open_socket(timeout=LIMIT) as client:
+                client.connect((node.get("/v1/vips")[0]["address"].split(":")[0], 80))
