@@ -800,6 +800,7 @@ paths:
       operationId: getIngressHealth
       tags: [marathon-lb]
       summary: Check the health of an edge node
+      description: Also accepts OPTIONS, and any or no `Host` header.
       responses:
         "200":
           description: The edge node can receive traffic.
@@ -818,10 +819,10 @@ paths:
     get:
       operationId: getIngressProcess
       tags: [marathon-lb]
-      summary: Read the process ID of HAProxy
+      summary: Read the process IDs of HAProxy
       responses:
         "200":
-          description: The ID of the process that accepts new connections.
+          description: The IDs of the master, the current worker and the old workers that still have connections, separated by spaces.
           content:
             text/plain:
               schema: {type: string}
@@ -859,7 +860,7 @@ paths:
           description: The client is not in `edge.internal_networks`.
         "404":
           $ref: "#/components/responses/Error"
-          description: The query string is not `stats;csv`.
+          description: The query string does not start with `stats`, or has no `;csv`.
         "503":
           $ref: "#/components/responses/Error"
           description: HAProxy does not respond.

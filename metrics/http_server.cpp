@@ -501,8 +501,11 @@ Reply HttpServer::Impl::plan_reply(const Parser& parser, const Connection& conne
   };
   auto target = parse_target({request.target().data(), request.target().size()});
   if (!target) return bad("invalid request: the target is not a valid path");
+  const auto& exempt = options.any_host_paths;
+  const bool any_host =
+      std::find(exempt.begin(), exempt.end(), target->request.path) != exempt.end();
   const auto hosts = request.count(http::field::host);
-  if (hosts > 1 || (hosts == 0 && version >= 11))
+  if (hosts > 1 || (hosts == 0 && version >= 11 && !any_host))
     return bad("invalid request: exactly one Host header is required");
   const auto header = request[http::field::host];
   const std::string_view given = target->authority.empty()
@@ -516,9 +519,6 @@ Reply HttpServer::Impl::plan_reply(const Parser& parser, const Connection& conne
   // rebinding.
   const bool has_host = hosts > 0 || !target->authority.empty();
   const std::string host = host_of(given);
-  const auto& exempt = options.any_host_paths;
-  const bool any_host =
-      std::find(exempt.begin(), exempt.end(), target->request.path) != exempt.end();
   if (has_host && !any_host && !is_own_host(host, own, options.allowed_hosts) &&
       !(options.machine_name && is_own_host(host, {}, {asio::ip::host_name(unknown)}))) {
     return refuse(version,
@@ -528,7 +528,8 @@ Reply HttpServer::Impl::plan_reply(const Parser& parser, const Connection& conne
   }
   const auto method = request.method();
   const bool has_body = parser.chunked() || parser.content_length_remaining().value_or(0) > 0;
-  if (method != http::verb::get && method != http::verb::head) {
+  const bool is_health_check = any_host && method == http::verb::options;  // HAProxy's default
+  if (method != http::verb::get && method != http::verb::head && !is_health_check) {
     Reply reply = refuse(
         version, text_response(405, "method not allowed: the API is read-only; use GET or HEAD"));
     reply.ready.headers.emplace_back("Allow", "GET, HEAD");

@@ -81,7 +81,7 @@ struct HttpOptions {
   std::vector<std::string> allowed_hosts = {};
   /// Also the machine's own name, whatever that is by then: it may be set long after the start.
   bool machine_name = false;
-  /// Paths that accept any Host header, such as a load balancer's health check.
+  /// Paths for load balancers' health checks. They accept any or no Host header, and OPTIONS.
   std::vector<std::string> any_host_paths = {};
   /// Take any free port in place of listen.port; see bound().
   bool any_port = false;

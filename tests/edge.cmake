@@ -33,6 +33,8 @@ muster_pytest("edge: outside clients cannot bypass a route or forge forwarding h
 muster_pytest("edge: an ingress behind a trusted proxy upgrades and rolls back without a failed request" e2e/edge/edge_upgrade_test.py)
 muster_pytest("edge: moved routes, rejected certificates and the connection limit are reported" e2e/edge/edge_warnings_test.py)
 muster_pytest("edge: the self-test sends requests, and the statistics suit zdd.py" e2e/edge/edge_self_test_test.py)
+muster_pytest("edge: ejections and the verification of instances do not depend on HAProxy's version" e2e/edge/edge_versions_test.py
+  LABELS extended)
 muster_pytest("edge: the cause of a failed reload or start is found and excluded" e2e/edge/edge_recovery_test.py)
 muster_pytest("edge: 10,000 apps are served, on separate hosts and on one host" e2e/edge/edge_scale_test.py LABELS long TIMEOUT 600)
 muster_pytest("edge: certbot and lego obtain and renew certificates as documented" e2e/edge/edge_authority_test.py LABELS long)

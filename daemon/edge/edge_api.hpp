@@ -44,6 +44,11 @@ AppFactList find_unserved_routes(const edge::Edge& edge, const edge::Certificate
 
 /// Serves HAProxy's statistics as CSV, with the backend names of marathon-lb.
 Reply haproxy_stats_reply(const edge::Edge& edge, const cluster::Table& view);
+/// Returns true for `stats;csv`, also with other options of HAProxy, as in `stats/;csv;norefresh`.
+bool asks_for_csv_statistics(const Request& request);
+/// Lists HAProxy's processes. zdd.py waits while there is an old worker, because the statistics
+/// omit its sessions.
+Reply haproxy_pids_reply(std::string master_socket);
 
 /// Describes the effect of access rules that cannot be loaded, or returns an empty string.
 std::string access_rules_error(const edge::Edge& edge);

@@ -241,12 +241,12 @@ Reply EdgeModule::handle_health_request(const Request& request) const {
   if (request.path != kHealthCheckPath && !is_internal_client(request.client, internal_networks_)) {
     return text_reply(403, "forbidden: the client is not in edge.internal_networks");
   }
-  if (request.path == "/haproxy" && request.has("stats;csv")) {
+  if (request.path == "/haproxy" && asks_for_csv_statistics(request)) {
     return haproxy_stats_reply(*edge_, state_.view());
   }
   if (request.path == "/_haproxy_getpids") {
     if (!edge_->status().responsive) return text_reply(503, "HAProxy is not responding");
-    return text_reply(200, std::to_string(edge_->status().pid));
+    return haproxy_pids_reply(runtime_.config.edge.master_socket);
   }
   if (request.path != kHealthCheckPath) return text_reply(404, "not found: " + request.path);
   if (!state_.is_complete() || !edge_->status().responsive) return text_reply(503, "not ready");

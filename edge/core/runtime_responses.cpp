@@ -147,4 +147,14 @@ std::optional<ReloadCounts> parse_reload_counts(std::string_view response) {
   return std::nullopt;
 }
 
+std::vector<std::string> parse_process_ids(std::string_view response) {
+  std::vector<std::string> ids;
+  while (!response.empty()) {
+    std::string_view line = take_field(response, '\n');
+    const std::string_view id = take_field(line, ' ');
+    if (number(id) != 0) ids.emplace_back(id);
+  }
+  return ids;
+}
+
 }  // namespace muster::edge

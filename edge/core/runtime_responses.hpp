@@ -63,5 +63,7 @@ struct ReloadCounts {
   friend bool operator==(const ReloadCounts&, const ReloadCounts&) = default;
 };
 std::optional<ReloadCounts> parse_reload_counts(std::string_view response);
+/// Returns the IDs of the master and of all workers, including old ones, from `show proc`.
+std::vector<std::string> parse_process_ids(std::string_view response);
 
 }  // namespace muster::edge

@@ -93,6 +93,7 @@ def test_rejected_first_version_closes_its_ports_only_at_the_next_start(node, mo
     node.add_task(app_task("new", 2, BALANCE="source"))  # needs a reload
     wait_for_app("new.test")
 
+    monkeypatch.setenv("INVOCATION_ID", "4567cdef")
     node.restart_haproxy_without_daemon()
     wait_until(lambda: request("any", port=SERVICE_PORT)[0] == 200, "the service ports open")
     assert not is_listening(80)

@@ -9,7 +9,7 @@ import threading
 import pytest
 
 from testkit import wait_until
-from testkit.ingress import EdgeNode, app_task, request, wait_for_app
+from testkit.ingress import EdgeNode, Instance, app_task, request, wait_for_app
 
 HEALTH_PORT = 9090
 
@@ -25,11 +25,16 @@ OLD = [version_task("blue", number, "2026-01-01T00:00:00") for number in (0, 1)]
 NEW = version_task("green", 2, "2026-02-01T00:00:00")
 
 
+class UploadInstance(Instance):
+    def do_POST(self):
+        self.respond(200, self.read_body())
+
+
 @pytest.fixture(scope="module")
 def node():
     """The operator's rules reject the self-test's address, delete its header, and log every request."""
     with EdgeNode() as node:
-        node.stream(OLD)
+        node.stream(OLD, UploadInstance)
         rules = "tcp-request connection reject unless { src 127.0.0.1 }\n"
         (node.additions / "http.cfg").write_text(rules + "http-request deny unless { src 127.0.0.1 }\nhttp-after-response del-header x- -m beg if { ssl_fc }\n")
         (node.additions / "tcp.cfg").write_text(rules)
@@ -83,9 +88,49 @@ def statuses():
 
 
 def test_statistics_have_one_row_for_each_instance_of_a_deployment(node):
-    assert request("localhost", "/_haproxy_getpids", HEALTH_PORT)[1].split() == [str(node.haproxy_state()["pid"])]
     assert statuses() == ["UP", "UP"]
     node.add_task(NEW)
     wait_until(lambda: statuses() == ["MAINT", "UP", "UP"], "an old instance drains", detail=statuses)
     node.kill_task(OLD[0])
     wait_until(lambda: statuses() == ["UP", "UP"], "the ended task has no row", detail=statuses)
+
+
+def status_of(request_line, *headers, port=HEALTH_PORT):
+    with socket.create_connection(("127.0.0.1", port), timeout=20) as client:
+        client.sendall("\r\n".join([request_line, *headers, "", ""]).encode())
+        return int(client.makefile().readline().split()[1])
+
+
+def test_health_port_accepts_the_requests_of_marathon_lbs_clients(node):
+    assert status_of("OPTIONS /_haproxy_health_check HTTP/1.0") == 200
+    assert status_of("GET /_haproxy_health_check HTTP/1.1") == 200
+    for query in ("stats;csv", "stats/;csv;norefresh", "stats;norefresh;csv"):
+        assert status_of(f"GET /haproxy?{query} HTTP/1.1", "Host: localhost") == 200
+        assert status_of(f"GET /haproxy?{query} HTTP/1.1", "Host: attacker.example") == 421
+    assert status_of("GET /haproxy?stats HTTP/1.1", "Host: localhost") == 404
+    assert status_of("GET /haproxy?stats;csv HTTP/1.1") == 400
+    assert status_of("OPTIONS /haproxy?stats;csv HTTP/1.0") == 405
+    assert status_of("POST /_haproxy_health_check HTTP/1.0") == 405
+    assert status_of("OPTIONS /_haproxy_health_check HTTP/1.0", port=61421) == 405
+
+
+def test_options_fails_when_get_does():
+    with EdgeNode() as node:
+        node.stream(OLD)
+        node.start_daemon()
+        wait_until(lambda: request("localhost", "/_haproxy_health_check", HEALTH_PORT)[0] == 503, "the check fails without HAProxy")
+        assert status_of("OPTIONS /_haproxy_health_check HTTP/1.0") == 503
+
+
+def test_process_list_has_the_old_worker_until_its_requests_end(node):
+    def pids():
+        status, body = request("localhost", "/_haproxy_getpids", HEALTH_PORT)
+        return set(map(int, body.split())) if status == 200 else set()
+
+    wait_until(lambda: node.is_settled() and pids() == {node.haproxy.pid, node.haproxy_state()["pid"]}, "one worker is left", detail=pids)
+    before = pids()
+    with socket.create_connection(("127.0.0.1", 80), timeout=20) as client:
+        client.sendall(b"POST / HTTP/1.1\r\nHost: shop.test\r\nContent-Length: 1\r\n\r\n")
+        (node.additions / "global.cfg").write_text("spread-checks 1\n")
+        wait_until(lambda: before < pids(), "the list has both workers", detail=pids)
+    wait_until(lambda: len(pids()) == 2, "the old worker exits", detail=pids)
