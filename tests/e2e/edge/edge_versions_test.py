@@ -36,6 +36,7 @@ def node():
         certificate = SYSTEM_CERTIFICATES / "instance.pem"  # the node has mounted an empty directory there
         certificate.write_text(self_signed(CERTIFIED_NAME).pem)
         tasks = [app_task(name, 2 * index + offset) for index, name in enumerate(("http1", "http2", "slow")) for offset in (0, 1)]
+        tasks.append(app_task("only", 6))
         for number, (name, (options, _)) in enumerate(TLS_APPS.items(), 100):
             server = f"server {{serverName}} {{host_ipv4}}:{{port}} ssl verify required ca-file {certificate} {options}"
             tasks.append(app_task(name, number, VHOST=f"{name}.internal", BACKEND_SERVER_OPTIONS=server))
@@ -95,6 +96,15 @@ def test_silent_instance_is_ejected_although_clients_give_up_early(node, app, ad
     with dropping(f"ip daddr {address}"):
         wait_until(lambda: send(f"{app}.test") or reasons(node, app) == ["connection_timeout", "ok"], "the instance is ejected",
                    detail=lambda: reasons(node, app), interval=0.1)
+
+
+def test_abandoned_requests_count_as_errors_if_no_instance_is_reachable(node):
+    def errors():
+        impatient_http2("only.test")
+        return next(entry["connect_errors"] for entry in node.state()["apps"] if entry["app"] == "/only")
+
+    with dropping("ip daddr 10.77.0.7"):
+        wait_until(errors, "the requests count as connect errors", interval=0.1)
 
 
 def test_slow_instance_whose_clients_cancel_keeps_its_share_although_probes_are_blocked(node):
