@@ -118,7 +118,9 @@ std::string session(const BirdOptions& options, const BgpPeer& peer) {
   text +=
       "  neighbor " + peer.address.to_string() + " as " + std::to_string(options.peer_as) + ";\n";
   if (!peer.interface.empty()) text += "  interface \"" + peer.interface + "\";\n  direct;\n";
-  text += "  hold time 30;\n  connect delay time 1;\n  connect retry time 10;\n";
+  // BIRD 3 first reads the kernel's routes after a second. An earlier session would end a graceful
+  // restart without this node's subnets.
+  text += "  hold time 30;\n  connect delay time 2;\n  connect retry time 10;\n";
   text += "  error wait time 5, 60;\n  graceful restart on;\n  graceful restart time 30;\n";
   for (const Family family : {Family::v4, Family::v6}) {
     if (route_sources(options, family).empty()) continue;
