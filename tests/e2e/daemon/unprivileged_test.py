@@ -88,6 +88,16 @@ def test_network_policy_is_complete_or_its_containers_do_not_start(programs):
         assert "muster_policy" not in dev("exec", 1, "--", "nft", "list", "tables").stdout
 
 
+def test_direct_return_gets_its_table(programs):
+    config = programs / "direct-return.toml"
+    config.write_text('[lb]\ndirect_return = true\noutside = ["192.0.2.0/24"]\n')
+    config.chmod(0o644)
+    with cluster(programs, "--nodes", 2, "--extra-config", config, "examples/echo-udp.json") as dev:
+        chain = wait_until(lambda: dev("exec", 1, "--", "nft", "list", "chain", "ip", "muster_return", "from_tunnel", check=False).stdout,
+                           "the table exists", detail=lambda: dev("logs", 1).stdout)
+        assert ("frag-off" not in chain) == are_header_changes_forbidden(dev)
+
+
 def test_manual_serves_a_state_file(programs):
     recipe = re.search(r"^```sh state-file\n(.*?)^```", (SOURCE / "docs/basics/start.md").read_text(), re.M | re.S)[1]
     shutil.copy(SOURCE / "deploy/demo.d/state.json", programs)

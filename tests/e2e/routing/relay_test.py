@@ -9,12 +9,14 @@ import pytest
 from testkit import require_programs, wait_until
 from testkit.outside import CLIENTS, DIRECT_RETURN, MASQUERADING, OVERLAY_CONFIG, Site, filter_rules
 from testkit.outside_traffic import Clients
+from testkit.overlay import IP_MTU_DISCOVER
 from testkit.packets import udp_packet
 from testkit.policy import ALLOWED, REFUSED, Task, connect_tcp, policy_labels
 from testkit.relay import DEVICE, PORT, App, new_sources, send_to_tunnel, sent_packets
 from testkit.routing import CLIENT, ROUTER
 
 LEASE = "169.254.111.4"
+IP_PMTUDISC_OMIT = 5  # sets no DF flag, and ignores ICMP errors
 
 require_programs("conntrack")
 
@@ -96,6 +98,38 @@ def test_udp_reaches_the_task_with_the_clients_address(site, app):
             assert (len(request), source[0]) == (size, CLIENT)
             server.sendto(request, source)
             assert len(client.recv(9000)) == size
+
+
+def can_clear_df_flag(host):
+    """Recent kernels accept such a rule, but end it at the write."""
+    host.ip("link set lo up")
+    with filter_rules(host, "prerouting", "ip frag-off set 0 counter"):
+        host.delivers("127.0.0.1")
+        return "packets 0 " not in host.sh("nft list table inet test")
+
+
+def test_large_udp_datagrams_reach_an_overlay_container_without_path_mtu_discovery(site, app):
+    if not can_clear_df_flag(site.add_host()):
+        pytest.skip("this kernel ignores rules that clear the DF flag")
+    node = site.nodes[2]
+    container = site.add_container(node, "10.128.")
+    with container.open_socket(socket.SOCK_DGRAM, timeout=30) as server, site.client.open_socket(socket.SOCK_DGRAM) as client:
+        server.bind(("", 80))
+        client.setsockopt(socket.IPPROTO_IP, IP_MTU_DISCOVER, IP_PMTUDISC_OMIT)
+        address = app.report(3, 80, "udp", [container.address], {})
+        app.wait_for_kernels()
+        for size in (10, 1440, 1472, 4000):
+            client.sendto(bytes(size), (address, 80))
+            request, source = server.recvfrom(9000)
+            assert (len(request), source[0]) == (size, CLIENT)
+
+
+def test_relayed_tcp_keeps_its_df_flag(site, app):
+    node = site.nodes[2]
+    address = app.launch(3)
+    app.wait_for_kernels()
+    with filter_rules(node, "input", f'policy accept; iifname "{DEVICE}" meta l4proto tcp ip frag-off & 0x4000 == 0 drop'):
+        assert new_sources(site.client, address) == {CLIENT}
 
 
 def test_tunnel_accepts_only_nodes_and_only_these_vips(site, app):
