@@ -5,6 +5,7 @@
 #   parsers, threads                     the stage asan also runs the test
 #   large                                that stage omits the test
 #   upgrades                             the test has cases with the last release; the stage upgrades also runs it
+#   newer_software                       the stage newer_software also runs the test
 #   prerequisites                        with the label long: the stage prerequisites runs the test
 #   sources                              with the label long: the stage sources runs the test
 #   timing, bpf, vm, docker, page, alerts, extended, lint, long
@@ -104,6 +105,10 @@ function(muster_script_test name)
     if(uses_release)
       list(APPEND arg_LABELS upgrades)
     endif()
+  endif()
+  if(script MATCHES "^firewalls/" OR alerts IN_LIST arg_LABELS OR (NOT long IN_LIST arg_LABELS
+      AND script MATCHES "^e2e/(edge/|routing/.*(bgp|floating_address)|.*(firewall|overlay_gate))"))
+    list(APPEND arg_LABELS newer_software)
   endif()
   if(arg_PYTEST)
     list(PREPEND command Python3::Interpreter -B -m pytest --exitfirst)

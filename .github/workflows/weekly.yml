@@ -17,4 +17,5 @@ jobs:
       commands: >-
         ["tests/stage asan", "tests/stage asan_full", "tests/stage tsan_full", "tests/stage release",
         "tests/stage kernels", "tests/stage bench", "tests/stage seeds", "tests/stage fuzz", "tests/stage faults",
-        "tests/stage prerequisites", "tests/stage sources", "tests/stage operations_full", "tests/stage debian13", "deploy/install-deps build test all && tools/coverage"]
+        "tests/stage prerequisites", "tests/stage sources", "tests/stage operations_full", "tests/stage debian13", "tests/stage newer_software",
+        "deploy/install-deps build test all && tools/coverage"]
