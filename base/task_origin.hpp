@@ -52,10 +52,15 @@ inline bool has_agent(const Task& task) noexcept {
   return has_agent(task.framework_id);
 }
 
+/// Follows the source in the port name of a last resort. A publisher of 0.9.0 ignores the state of
+/// these tasks, and would otherwise never restore one.
+inline constexpr std::string_view kNoRecordsSuffix = " (no records)";
+
 /// Returns the DNS name from which an entry has this backend, or an empty string.
 inline std::string_view source_of(const Task& task) noexcept {
   if (is_from_mesos(task) || task.ports.empty()) return {};
-  return task.ports.front().name;
+  const std::string_view name = task.ports.front().name;
+  return name.substr(0, name.find(kNoRecordsSuffix));
 }
 
 }  // namespace muster

@@ -149,13 +149,30 @@ class Resolver::Impl {
 
   /// Call it after prepare().
   void send_query(const std::string& name, int type, const std::shared_ptr<Pending>& pending) {
-    pending->done = false;
-    ares_search(channel_, name.c_str(), kInternetClass, type, &on_response,
-                new Question{pending, false});
+    ares_query(channel_, name.c_str(), kInternetClass, type, &on_response,
+               new Question{pending, false});
     arm_timer();
   }
 
-  /// Lets the answer to `pending` cancel `timer`, and keeps the channel open meanwhile.
+  std::vector<std::string> search_names(const std::string& host) {
+    if (host.ends_with('.')) return {host};
+    ares_options options{};
+    int mask = 0;
+    if (prepare() || ares_save_options(channel_, &options, &mask) != ARES_SUCCESS)
+      return {host + '.'};
+    std::vector<std::string> names;
+    for (const char* const domain :
+         std::span{options.domains, static_cast<std::size_t>(options.ndomains)}) {
+      const std::string_view suffix = trim(domain, ".");
+      if (!suffix.empty()) names.push_back(host + '.' + std::string{suffix} + '.');
+    }
+    const bool is_tried_first = std::ranges::count(host, '.') >= options.ndots;
+    names.insert(is_tried_first ? names.begin() : names.end(), host + '.');
+    ares_destroy_options(&options);
+    return names;
+  }
+
+  /// While it exists, the answer to `pending` cancels `timer`, and the channel stays open.
   class Wait {
    public:
     Wait(Impl& impl, Pending& pending, asio::steady_timer& timer) : impl_{impl}, pending_{pending} {
@@ -331,6 +348,10 @@ asio::awaitable<Result<Resolver::Answer>> Resolver::resolve_with_ttl(std::string
   co_return std::move(pending->result);
 }
 
+std::vector<std::string> Resolver::search_names(const std::string& host) {
+  return impl_->search_names(host);
+}
+
 asio::awaitable<Result<std::vector<std::byte>>> Resolver::query(std::string name,
                                                                 std::uint16_t type,
                                                                 Duration limit) {
@@ -339,13 +360,9 @@ asio::awaitable<Result<std::vector<std::byte>>> Resolver::query(std::string name
   const auto pending = std::make_shared<Pending>();
   asio::steady_timer waiter{impl->executor(), limit};
   const Impl::Wait wait{*impl, *pending, waiter};
-  // After a FORMERR, c-ares 1.18 stops using EDNS, but repeats only the first query that got one.
-  for (int attempt = 0; attempt < 2; ++attempt) {
-    impl->send_query(name, type, pending);
-    if (!pending->done) co_await waiter.async_wait(asio::as_tuple(asio::use_awaitable));
-    if (!pending->done) co_return ErrorCode{asio::error::timed_out};
-    if (pending->status != ARES_EFORMERR) break;
-  }
+  impl->send_query(name, type, pending);
+  if (!pending->done) co_await waiter.async_wait(asio::as_tuple(asio::use_awaitable));
+  if (!pending->done) co_return ErrorCode{asio::error::timed_out};
   if (pending->status != ARES_SUCCESS) co_return error_of(pending->status);
   co_return std::move(pending->response);
 }

@@ -55,8 +55,10 @@ class Resolver {
   /// Like resolve(), but also returns the TTL.
   boost::asio::awaitable<Result<Answer>> resolve_with_ttl(std::string host, Duration limit);
 
-  /// Sends one DNS query, and returns a response that has answer records. A name without a final
-  /// dot is tried with the search domains. The errors are those of resolve().
+  /// Returns the absolute names that `host` can stand for, in the order of the search list.
+  std::vector<std::string> search_names(const std::string& host);
+  /// Sends one DNS query for an absolute name, and returns a response that has answer records. The
+  /// errors are those of resolve().
   boost::asio::awaitable<Result<std::vector<std::byte>>> query(std::string name, std::uint16_t type,
                                                                Duration limit);
 

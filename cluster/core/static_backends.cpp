@@ -82,12 +82,13 @@ Task static_task(const StaticBackendKey& key, const StaticBackend& backend) {
   task.state = backend.is_last_resort ? TaskState::killing : TaskState::running;
   task.edge_labels = backend.labels;
   task.addresses = {key.endpoint.address};
-  task.ports = {{.name = backend.source,
-                 .protocol = std::string{to_string(vip.protocol)},
-                 .number = key.endpoint.port,
-                 .container_port = {},
-                 .endpoints = {key.endpoint},
-                 .vips = {vip}}};
+  task.ports = {
+      {.name = backend.source + std::string{backend.is_last_resort ? kNoRecordsSuffix : ""},
+       .protocol = std::string{to_string(vip.protocol)},
+       .number = key.endpoint.port,
+       .container_port = {},
+       .endpoints = {key.endpoint},
+       .vips = {vip}}};
   return task;
 }
 
@@ -98,7 +99,8 @@ std::optional<StaticBackend> parse_static_task(const StaticBackendKey& key, cons
   VipLabel vip = port.vips.front();
   const VipPolicy policy = std::exchange(vip.policy, {});
   if (vip != key.vip) return std::nullopt;
-  return StaticBackend{port.name, policy, task.state == TaskState::killing, task.edge_labels};
+  return StaticBackend{std::string{source_of(task)}, policy, task.state == TaskState::killing,
+                       task.edge_labels};
 }
 
 StaticBackends static_backends(const ExternalVip& declared) {

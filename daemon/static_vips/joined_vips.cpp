@@ -68,20 +68,18 @@ bool JoinedVips::record(const ClusterDelta& delta) {
 /// Returns true if a VIP has gained or lost a family.
 bool JoinedVips::index_mesos_task(const Task& task, bool is_present) {
   if (!is_from_mesos(task)) return false;
+  const auto update = [&task, is_present](std::set<TaskKey>& tasks) {
+    if (is_present) return tasks.insert(key_of(task)).second && tasks.size() == 1;
+    return tasks.erase(key_of(task)) > 0 && tasks.empty();
+  };
   bool has_changed = false;
   for (const TaskPort& port : task.ports) {
     for (const VipLabel& vip : port.vips) {
       const auto found = mesos_tasks_.find(without_policy(vip));
       if (found == mesos_tasks_.end()) continue;
+      if (canary_percent_of(task, vip) > 0) update(found->second.canaries);
       for (const Endpoint& endpoint : port.endpoints) {
-        std::set<TaskKey>& tasks = found->second[endpoint.address.family()];
-        const bool was_empty = tasks.empty();
-        if (is_present) {
-          tasks.insert(key_of(task));
-        } else {
-          tasks.erase(key_of(task));
-        }
-        has_changed = has_changed || was_empty != tasks.empty();
+        has_changed |= update(found->second.by_family[endpoint.address.family()]);
       }
     }
   }
@@ -106,7 +104,7 @@ void JoinedVips::count_entry_backend(const Task& task, int change) {
 
 VipFamilies JoinedVips::families_of(const VipLabel& vip, const cluster::Table& view) const {
   VipFamilies found;
-  for (const auto& [family, tasks] : mesos_tasks_.at(without_policy(vip))) {
+  for (const auto& [family, tasks] : mesos_tasks_.at(without_policy(vip)).by_family) {
     if (tasks.empty()) continue;
     found.families.insert(family);
     found.has_tasks = true;
@@ -131,11 +129,18 @@ void JoinedVips::add_problems(const std::vector<ExternalVip>& declared,
   }
   for (const ExternalVip& entry : declared) {
     const VipLabel vip = without_policy(entry.vip);
-    if (!mesos_tasks_.contains(vip) || served_.contains(vip) || !has_any_backend(entry)) continue;
-    report(
-        to_string(vip),
-        " is not in effect, because the publisher has not applied it; upgrade all nodes that can "
-        "become the publisher");
+    const auto tasks = mesos_tasks_.find(vip);
+    if (tasks == mesos_tasks_.end() || !has_any_backend(entry)) continue;
+    const auto served = served_.find(vip);
+    if (served == served_.end()) {
+      report(to_string(vip),
+             " is not in effect, because the publisher has not applied it; upgrade all nodes that "
+             "can become the publisher");
+    } else if (served->second.has_share && !tasks->second.canaries.empty()) {
+      report(to_string(vip),
+             " shares its percentage with a canary app, because a VIP has only one; set one of the "
+             "percentages to 0");
+    }
   }
   if (balancer == nullptr || served_.empty()) return;
   for (const Vip& vip : balancer->table().health().suspect_vips()) {

@@ -30,6 +30,10 @@ class JoinedVips {
                     std::vector<std::string>& problems) const;
 
  private:
+  struct MesosTasks {
+    std::map<Family, std::set<TaskKey>> by_family;
+    std::set<TaskKey> canaries;  // with a percentage above 0
+  };
   struct EntryBackends {
     std::int64_t total = 0;
     std::int64_t last_resorts = 0;
@@ -40,7 +44,7 @@ class JoinedVips {
   void count_entry_backend(const Task& task, int change);
 
   // The keys have no policy.
-  std::map<VipLabel, std::map<Family, std::set<TaskKey>>> mesos_tasks_;  // for this node's entries
+  std::map<VipLabel, MesosTasks> mesos_tasks_;  // for this node's entries
   std::map<VipLabel, EntryBackends> served_;
   std::set<VipLabel> without_records_;  // with a share, but only last resorts
 };

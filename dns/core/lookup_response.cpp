@@ -57,9 +57,9 @@ class LookupReader {
     const std::size_t others = std::erase_if(answers, [&](const ReceivedRecord& record) {
       return record.type != qtype || record.owner != *owner;
     });
-    // Records that answer another question do not show that this name has none.
+    // Records of another name or type do not show that this name has none.
     if (answers.empty() && others > 0 && *owner == *question) return LookupError::malformed;
-    LookupResponse response{*question};
+    LookupResponse response;
     if (qtype == type::kSrv) {
       response.targets = read_targets(answers);
       add_target_addresses(additional, response.targets);

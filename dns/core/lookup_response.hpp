@@ -25,7 +25,6 @@ struct ServiceTarget {
 
 /// Both lists are sorted and have no duplicates. Both are empty if the name has no records.
 struct LookupResponse {
-  Name question;
   std::vector<IpAddress> addresses = {};
   std::vector<ServiceTarget> targets = {};  // those with the lowest priority
   std::chrono::seconds ttl{0};              // the lowest of the records that were used

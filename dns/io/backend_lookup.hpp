@@ -19,6 +19,6 @@ inline constexpr std::size_t kMaxSourceRecords = 1000;
 /// invalid. This lookup therefore sends the queries itself, and parses the responses. Without
 /// `servers`, it uses those of /etc/resolv.conf.
 HostCache::Lookup make_backend_lookup(const boost::asio::any_io_executor& executor,
-                                      std::vector<Endpoint> servers = {});
+                                      const std::vector<Endpoint>& servers = {});
 
 }  // namespace muster::dns

@@ -156,8 +156,8 @@ void Apps::remove_task(const Task& task, bool has_ended, std::set<Key>& touched)
   const auto app = apps_.find(key);
   if (app == apps_.end() || app->second.tasks.erase(key_of(task)) == 0) return;
   touched.insert(key);
-  // A task that loses its labels or joins another app leaves no routes behind.
-  if (!has_ended) app->second.source = nullptr;
+  // A task that loses its labels or joins another app leaves no routes behind, nor does an entry.
+  if (!has_ended || !is_from_mesos(task)) app->second.source = nullptr;
 }
 
 void Apps::apply(const ClusterDelta& delta, const AppLookup& find) {

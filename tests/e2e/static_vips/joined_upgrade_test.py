@@ -7,11 +7,13 @@ import contextlib
 
 from testkit import MUSTER, mentions, require_programs, wait_until
 from testkit.cluster import NODE_CONFIG, Cluster, app
+from testkit.namespaces import ip
 from testkit.second_platform import declare, platform, vip_endpoint
+from testkit.single_node import single_node
 from testkit.skips import require_release
-from testkit.sources import Backends, send_requests, steady_client
+from testkit.sources import Backends, ZoneServer, send_requests, steady_client
 
-require_programs("haproxy")
+require_programs("haproxy", "knotd")
 
 PODS = {("10.88.1.1", 8080), ("10.88.1.2", 8080)}
 INGRESS, HOST = ("10.66.0.1", 80), "www.example.org"
@@ -64,3 +66,26 @@ def test_old_follower_splits_and_old_publisher_returns_the_traffic_to_mesos(dire
         wait_until(lambda: has_share(0), "the traffic has returned to Mesos", interval=2)
         wait_until(lambda: mentions(cluster.problems(2).get("vips_declared", ""), "web.marathon:80"), "a declaring node reports it")
         assert not any(client.failures() for client in clients)
+
+
+def test_last_resort_returns_after_a_rollback(directory):
+    config = '[[vip]]\nname = "db:80"\nbackends = ["blue.example:80", "green.example:80"]\n'
+    records = ["blue.example. A 10.88.1.1", "green.example. A 10.88.1.2"]
+    with single_node(directory) as node, contextlib.ExitStack() as stack:
+        def wait_for_weights(*weights):
+            node.wait_until(lambda: tuple(row["weight"] for vip in node.get("/v1/vips") for row in vip["backend"]) == weights)
+
+        ip("address add 10.2.0.54/24 dev eth0")
+        (directory / "resolv.conf").write_text("nameserver 10.2.0.54\n")
+        name_server = stack.enter_context(ZoneServer(directory, "10.2.0.54", "example", ttl=1))
+        name_server.set_records(records)
+        node.start_master()
+        node.start(config)
+        wait_for_weights(1, 1)
+        name_server.set_records(records[1:])
+        wait_for_weights(0, 1)
+        node.stop()
+        name_server.set_records(records)
+        node.command[0] = str(require_release() / "muster")
+        node.start(config)
+        wait_for_weights(1, 1)

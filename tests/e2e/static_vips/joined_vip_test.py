@@ -170,3 +170,12 @@ def test_standby_waits_while_only_the_kernel_knows_the_app(site):
     site.tasks = [host_task() | {"state": "TASK_KILLED"}]
     site.start_master()
     site.node.wait_until(lambda: send_requests(20, (address, 80)).endpoints() == PODS, "the standby serves once the app is known to be gone")
+
+
+def test_entry_that_shares_its_percentage_with_a_canary_is_reported(site):
+    labels = {"labels": mesos.labels({"VIP_0": "/web:80", "VIP_0_CANARY_PERCENT": "10"})}
+    site.tasks = [host_task(), mesos.task("canary.1", [mesos.port(31001, labels=labels)])]
+    site.node.start(site.base + entries(100))
+    site.node.wait_until(lambda: mentions(site.problem(), "web.marathon:80"))
+    site.node.reload(site.base + entries(0))
+    site.node.wait_until(lambda: not site.problem(), "a standby has no conflict with a canary")

@@ -185,6 +185,13 @@ def test_static_vip_has_a_route_until_its_labels_are_removed(site):
     wait_until(lambda: not site.requests(20, INGRESS, host="legacy.example.org").endpoints(), "the route is gone")
 
 
+def test_removed_entry_leaves_no_route(site):
+    site.shift(10)
+    with site.without_failures():
+        declare(site.cluster, "")
+        wait_until(lambda: not site.route(), "the ingress has forgotten the entry")
+
+
 @pytest.mark.parametrize("seconds", [5, 120], ids=["briefly", "two_minutes"])
 def test_service_outlives_its_app_the_master_and_dns(seconds):
     with contextlib.ExitStack() as stack:

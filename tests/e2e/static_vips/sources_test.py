@@ -138,7 +138,13 @@ def test_targets_without_additional_records_are_resolved_by_name(site):
 
 
 def test_server_that_truncates_silently_without_edns_gives_all_addresses(site):
+    is_starting = True
+
     def respond_like_consul(query, is_tcp):
+        nonlocal is_starting
+        is_starting = is_starting and query.edns >= 0  # a failure that ends just then must not turn EDNS off
+        if is_starting:
+            return wire(scripted(query, rcode=dns.rcode.SERVFAIL))
         records = address_records("ten.example", pods(10))
         return wire(scripted(query, *random.sample(records, 10 if query.edns >= 0 or is_tcp else 3)))
 
@@ -147,20 +153,38 @@ def test_server_that_truncates_silently_without_edns_gives_all_addresses(site):
     site.wait_for(pods(10))
 
 
-def test_server_that_rejects_edns_resolves_concurrent_names(site):
+@pytest.mark.parametrize("reaction", ["FORMERR", "FORMERR with OPT", "NOTIMP", "silence"])
+def test_server_that_rejects_edns_resolves_concurrent_names(site, reaction):
     def respond(query, is_tcp):
         if query.edns < 0:
             return wire(scripted(query, *address_records(str(query.question[0].name).lower()[:-1], {BLUE})))
-        response = scripted(query, rcode=dns.rcode.FORMERR)
-        response.use_edns(False)
+        if reaction == "silence":
+            return None
+        response = scripted(query, rcode=dns.rcode.from_text(reaction.split()[0]))
+        if reaction == "FORMERR":
+            response.use_edns(False)
         return wire(response)
 
     site.script(respond)
     site.node.start("".join(entry(f"host{number}.example:7000", name=f"db{number}") for number in range(20)))
-    site.node.wait_until(lambda: len(site.tasks()) == 20, "all names resolve", timeout=30)
+    site.node.wait_until(lambda: len(site.tasks()) == 20, "all names resolve")
 
 
-def test_dropped_or_failing_aaaa_queries_do_not_hide_ipv4_changes(site):
+def test_ipv6_only_name_precedes_search_domains_and_survives_a_failing_a_query(site):
+    def respond(query, is_tcp):
+        name = str(query.question[0].name).lower()
+        if name == "broken.example." and query.question[0].rdtype == dns.rdatatype.A:
+            return wire(scripted(query, rcode=dns.rcode.SERVFAIL))
+        return wire(scripted(query, f"{name} A {BLUE[0]}" if name.endswith(".wild.example.") else f"{name} AAAA fd88::1"))
+
+    site.script(respond)
+    (site.directory / "resolv.conf").write_text(f"nameserver {NAME_SERVER}\nsearch wild.example\n")
+    site.node.start(entry("six.example:7000") + entry("broken.example:7000", name="broken"))
+    site.node.wait_until(lambda: len(site.tasks()) == 2)
+    assert all("fd88::1" in task for task in site.tasks())
+
+
+def test_dropped_aaaa_queries_do_not_hide_ipv4_changes(site):
     current = {BLUE}
     site.script(lambda query, is_tcp: None if query.question[0].rdtype == dns.rdatatype.AAAA else
                 wire(scripted(query, *address_records("db.example", current))))
