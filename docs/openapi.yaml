@@ -178,6 +178,14 @@ paths:
           in: query
           description: Task ID.
           schema: {type: string}
+        - name: contains
+          in: query
+          description: Part of the task ID, in any letter case.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: Maximum number of tasks; by default, there is no limit.
+          schema: {type: integer, minimum: 0}
         - $ref: "#/components/parameters/index"
         - $ref: "#/components/parameters/wait"
         - $ref: "#/components/parameters/If-None-Match"
@@ -2249,9 +2257,9 @@ components:
                 description: Time of the event in Unix seconds.
                 type: number
               what:
-                description: Backend event, where `back` means that the backend now receives traffic; `other` for all remaining events.
+                description: Backend event, where `back` means that the backend now receives traffic. `failed` is a failed task or the start of a Mesos outage, and `recovered` is the end of that outage. `other` covers all remaining events.
                 type: string
-                enum: [joined, left, draining, ejected, back, other]
+                enum: [joined, left, draining, ejected, back, failed, recovered, other]
               text:
                 description: Description of the event.
                 type: string
@@ -2781,10 +2789,10 @@ components:
                 description: Open connections; for UDP, sockets that exchanged datagrams in the last few minutes.
                 type: integer
               per_second:
-                description: New connections per second, averaged over 10 seconds, or over two minutes at low rates.
+                description: New connections per second, averaged over 10 seconds, or over up to two minutes at low rates.
                 type: number
               failed_per_second:
-                description: Refused connections or failed ingress requests per second, averaged over 5 seconds.
+                description: Refused or unanswered connections, or failed ingress requests, per second, averaged over 5 seconds.
                 type: number
               nodes:
                 description: Addresses of the nodes where the connections originate.

@@ -1,5 +1,5 @@
 muster_library(mesos::core
-  HEADERS core/agent_state.hpp core/elements.hpp core/event.hpp core/hidden_tasks.hpp core/label_errors.hpp core/label_hints.hpp core/leader_monitor.hpp core/master_info.hpp core/master_state.hpp core/packed_task.hpp core/recordio.hpp core/snapshot.hpp core/snapshot_builder.hpp
+  HEADERS core/agent_state.hpp core/elements.hpp core/event.hpp core/hidden_tasks.hpp core/label_errors.hpp core/task_failure.hpp core/label_hints.hpp core/leader_monitor.hpp core/master_info.hpp core/master_state.hpp core/packed_task.hpp core/recordio.hpp core/snapshot.hpp core/snapshot_builder.hpp
     core/task_info.hpp core/task_labels.hpp core/vip_label.hpp core/zk_url.hpp core/zk_wire.hpp
     core/pod_labels.hpp core/policy_label_reader.hpp core/single_label.hpp core/canary_labels.hpp core/hidden_task_detector.hpp core/usage_summary.hpp
   SOURCES core/agent_state.cpp core/elements.cpp core/event.cpp core/label_errors.cpp core/label_hints.cpp core/leader_monitor.cpp core/master_info.cpp

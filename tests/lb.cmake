@@ -3,7 +3,7 @@ set_source_files_properties(unit/lb/forward_test.cpp unit/lb/ipvs_plan_test.cpp 
   PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 muster_test(lb_core_test LABEL unit
-  SOURCES unit/lb/calls_test.cpp unit/lb/range_conflicts_test.cpp unit/lb/forward_test.cpp unit/lb/ipset_protocol_test.cpp unit/lb/netns_test.cpp unit/lb/outliers_test.cpp unit/lb/plan_test.cpp unit/lb/slots_test.cpp unit/lb/slow_start_test.cpp unit/lb/probe_schedule_test.cpp unit/lb/vip_table_test.cpp
+  SOURCES unit/lb/calls_test.cpp unit/lb/connect_attempts_test.cpp unit/lb/range_conflicts_test.cpp unit/lb/forward_test.cpp unit/lb/ipset_protocol_test.cpp unit/lb/netns_test.cpp unit/lb/outliers_test.cpp unit/lb/plan_test.cpp unit/lb/slots_test.cpp unit/lb/slow_start_test.cpp unit/lb/probe_schedule_test.cpp unit/lb/vip_table_test.cpp
     unit/lb/vip_outages_test.cpp unit/lb/burst_buffer_test.cpp unit/lb/direct_return_test.cpp unit/lb/read_scheduler_test.cpp unit/lb/read_scheduler_sim_test.cpp
     unit/lb/departed_tasks_test.cpp unit/lb/superseded_test.cpp unit/lb/canary_test.cpp unit/lb/least_connections_test.cpp unit/lb/least_connections_sim_test.cpp
   DEPENDS muster::lb::core)
@@ -92,6 +92,7 @@ muster_pytest("lb: VIP and egress connections that begin during a firewall reloa
 muster_pytest("lb: dead connections end, and working ones stay" e2e/lb/dead_connections_test.py LABELS e2e extended TIMEOUT 600)
 muster_pytest("lb: a UDP flow that begins while rules are missing recovers" e2e/lb/udp_repair_test.py)
 muster_pytest("service map: callers on the host network and in containers are identified" e2e/lb/calls_test.py)
+muster_pytest("service map: failing connections count once, and every node lists a crash" e2e/lb/failing_calls_test.py)
 if(TARGET muster-ipset)
   muster_pytest("muster-ipset: accepts only numeric input for muster's sets" e2e/lb/ipset_test.py LABELS unit TIMEOUT 60)
 endif()

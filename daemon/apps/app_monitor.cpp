@@ -101,9 +101,20 @@ void AppMonitor::add_fact(AppFact fact) {
 }
 
 void AppMonitor::poll() {
-  if (modules_.mesos.observer() == nullptr) return;
-  for (const auto& [app, status] : modules_.mesos.observer()->take_task_failures()) {
-    add_fact({.app = app, .kind = FactKind::task_failures, .detail = status, .failed = 1});
+  const TimePoint now = Clock::now();
+  if (auto* const observer = modules_.mesos.observer()) {
+    const auto failures = observer->take_task_failures();
+    for (const mesos::TaskFailure& failure : failures) {
+      add_fact({.app = failure.app,
+                .kind = FactKind::task_failures,
+                .detail = failure.status,
+                .failed = 1});
+      task_failures_.add(failure, now);
+    }
+    if (!failures.empty()) sharing_.publish(export_facts(false));
+  }
+  for (std::string& line : task_failures_.take_lines(sharing_.remote(), now)) {
+    modules_.state.changes().note("failed", std::move(line), std::chrono::system_clock::now());
   }
 }
 
@@ -113,7 +124,12 @@ asio::awaitable<std::vector<NodeCall>> AppMonitor::add_refusals() {
   auto reading = on_worker_abandonable<std::vector<RefusedFlow>>(
       modules_.runtime.conntrack,
       [counter = refusals_] { return counter->take_sample(lb::nft::read_refusals()); });
-  const std::vector<RefusedFlow> flows = co_await std::move(reading);
+  std::vector<RefusedFlow> flows = co_await std::move(reading);
+  const std::size_t refused = flows.size();
+  // The failures of backends become no facts here, because outlier detection reports them.
+  if (lb::Balancer* const balancer = modules_.lb.running_balancer()) {
+    std::ranges::move(to_flows(balancer->take_failed_connections()), std::back_inserter(flows));
+  }
   std::size_t handled = 0;
   for (const RefusedFlow& flow : flows) {
     const std::string label = vip_label(flow_names_.label_of(flow.vip));
@@ -121,7 +137,9 @@ asio::awaitable<std::vector<NodeCall>> AppMonitor::add_refusals() {
     const bool is_app = caller.starts_with('/');
     const char* const kind = is_app ? "app" : caller.empty() ? "process" : "address";
     for (const std::string& id : tracker_.apps_of(label)) {
-      add_fact({id, FactKind::refused, {}, caller, label, {}, flow.count, flow.count});
+      if (handled < refused) {
+        add_fact({id, FactKind::refused, {}, caller, label, {}, flow.count, flow.count});
+      }
       calls.push_back({kind, is_app ? name_of(caller) : caller, label, name_of(id), 0, 0,
                        sample_rate(flow.count)});
     }
@@ -267,7 +285,10 @@ std::vector<api::AppFact> AppMonitor::export_facts(bool with_unshared) const {
   const auto others = std::ranges::stable_partition(facts, is_shared);
   if (!with_unshared) facts.erase(others.begin(), others.end());
   facts.resize(std::min(facts.size(), FactRecords::kMaxPerSource));
-  return convert_all(facts, [now = Clock::now()](const auto& fact) { return to_api(fact, now); });
+  const TimePoint now = Clock::now();
+  auto exported = convert_all(facts, [now](const auto& fact) { return to_api(fact, now); });
+  std::ranges::move(task_failures_.shared_facts(now), std::back_inserter(exported));
+  return exported;
 }
 
 asio::awaitable<void> AppMonitor::update_records() {

@@ -12,6 +12,7 @@
 #include "daemon/apps/app_metrics.hpp"
 #include "daemon/apps/label_faults.hpp"
 #include "daemon/apps/local_app_facts.hpp"
+#include "daemon/apps/task_failure_log.hpp"
 #include "daemon/edge/edge_module.hpp"
 #include "daemon/gossip/fact_sharing.hpp"
 #include "daemon/lb/refusal_counter.hpp"
@@ -33,7 +34,7 @@ class AppMonitor final : public Module {
  public:
   struct Dependencies {
     Runtime& runtime;
-    const ClusterState& state;
+    ClusterState& state;
     GossipModule& gossip;
     MesosModule& mesos;
     Scheduler& scheduler;
@@ -72,7 +73,8 @@ class AppMonitor final : public Module {
   void sample_conditions();
   void sample_scheduler();
   std::vector<api::AppFact> export_facts(bool with_unshared) const;
-  /// Returns the refusals as rows of the service map.
+  /// Returns the refusals, and the connections that backends have failed, as rows of the service
+  /// map.
   asio::awaitable<std::vector<NodeCall>> add_refusals();
   asio::awaitable<void> add_backend_outages();
   void add_ingress_traffic(RouteTotals totals);
@@ -98,6 +100,7 @@ class AppMonitor final : public Module {
   std::set<std::string> launching_;  // the apps whose missing tasks the scheduler should explain
   AppFactList route_facts_;          // of the latest sample, unless they are resolved
   LocalAppFacts local_;
+  TaskFailureLog task_failures_;
   FactSharing sharing_{modules_.runtime, modules_.gossip};
   std::string address_;  // of this node
   FlowNames flow_names_;

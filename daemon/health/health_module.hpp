@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string_view>
 
 #include "daemon/health/health.hpp"
@@ -17,7 +18,7 @@ class MesosModule;
 /// reports on the cluster state as a whole, which depends on both Mesos and gossip.
 class HealthModule final : public Module {
  public:
-  HealthModule(Runtime& runtime, const ClusterState& state, const GossipModule& gossip,
+  HealthModule(Runtime& runtime, ClusterState& state, const GossipModule& gossip,
                const MesosModule& mesos);
 
   void add_status(api::Status& status, TimePoint now) const override;
@@ -31,9 +32,10 @@ class HealthModule final : public Module {
 
  private:
   HealthReport collect() const;
+  void note_mesos_outage(TimePoint now);
 
   Runtime& runtime_;
-  const ClusterState& state_;
+  ClusterState& state_;
   const GossipModule& gossip_;
   const MesosModule& mesos_;
   HealthTracker tracker_;
@@ -46,6 +48,8 @@ class HealthModule final : public Module {
       metrics::counter(runtime_.registry, "muster_log_dropped_lines_total",
                        "Log lines dropped because stderr was blocked or closed");
   bool logged_ready_ = false;
+  bool has_noted_outage_ = false;
+  std::optional<TimePoint> outage_changed_at_;  // since when `has_noted_outage_` is outdated
 };
 
 }  // namespace muster::daemon

@@ -16,7 +16,8 @@ constexpr Duration kMasterSilence{90'000};
 constexpr std::int64_t kRenewalFraction = 10;
 constexpr std::int64_t kRenewalSeconds = std::int64_t{14} * 24 * 3600;
 
-/// Returns why no Mesos updates arrive, or an empty string if they do.
+}  // namespace
+
 std::string mesos_outage_reason(const mesos::Observer::Status* master, const GossipHealth* gossip,
                                 TimePoint now) {
   if (master != nullptr && is_active(*master)) {
@@ -35,8 +36,6 @@ std::string mesos_outage_reason(const mesos::Observer::Status* master, const Gos
   if (gossip->publisher_has_no_master) return publisher_outage_text(gossip->publisher);
   return gossip->publisher.empty() ? "no publisher is elected" : "";
 }
-
-}  // namespace
 
 bool is_recovering(const cluster::Cluster::Status& cluster, const mesos::Observer::Status* master) {
   return cluster.recovering && (master == nullptr || !master->blind);

@@ -13,8 +13,12 @@
 // The health rules that belong to no single feature.
 namespace muster::daemon {
 
-/// Reports a missing or stale cluster state. `master` is null if no masters are configured, and
-/// `gossip` if gossip is disabled.
+/// Returns why no Mesos updates arrive, or an empty string if they do. `master` is null if no
+/// masters are configured, and `gossip` if gossip is disabled.
+std::string mesos_outage_reason(const mesos::Observer::Status* master, const GossipHealth* gossip,
+                                TimePoint now);
+
+/// Reports a missing or stale cluster state. The pointers are as for mesos_outage_reason().
 void check_state_source(const cluster::Cluster::Status& cluster,
                         const mesos::Observer::Status* master, const GossipHealth* gossip,
                         HealthReport& report);

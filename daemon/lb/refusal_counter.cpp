@@ -8,21 +8,27 @@
 
 namespace muster::daemon {
 
-std::vector<RefusedFlow> RefusalCounter::take_sample(Result<lb::nft::Refusals> totals) {
-  if (!totals) return {};
-  auto previous = std::exchange(previous_, *totals);
-  if (!previous) return {};
+std::vector<RefusedFlow> to_flows(const lb::ConnectionsByClient& counts) {
   std::vector<RefusedFlow> flows;
   std::vector<IpAddress> host;
-  for (const auto& [flow, total] : *totals) {
-    const std::uint64_t before = (*previous)[flow];
-    // A lower value means that the counter has started again.
-    const std::uint64_t count = total >= before ? total - before : total;
+  for (const auto& [flow, count] : counts) {
     if (count == 0) continue;
     if (host.empty()) host = local_addresses();
     flows.push_back({flow.first, flow.second, count, std::ranges::count(host, flow.first) > 0});
   }
   return flows;
+}
+
+std::vector<RefusedFlow> RefusalCounter::take_sample(Result<lb::nft::Refusals> totals) {
+  if (!totals) return {};
+  auto previous = std::exchange(previous_, *totals);
+  if (!previous) return {};
+  for (auto& [flow, total] : *totals) {
+    const std::uint64_t before = (*previous)[flow];
+    // A lower value means that the counter has started again.
+    if (total >= before) total -= before;
+  }
+  return to_flows(*totals);
 }
 
 void FlowNames::record(const ClusterDelta& delta, const std::optional<IpAddress>& self) {

@@ -9,6 +9,7 @@
 
 #include "base/cluster_delta.hpp"
 #include "base/result.hpp"
+#include "lb/core/connect_attempts.hpp"
 #include "lb/io/nft/refusals.hpp"
 
 namespace muster::daemon {
@@ -20,6 +21,9 @@ struct RefusedFlow {
   std::uint64_t count = 0;
   bool is_from_host = false;
 };
+
+/// Converts counts by client to flows, and omits those of zero.
+std::vector<RefusedFlow> to_flows(const lb::ConnectionsByClient& counts);
 
 /// Converts the kernel's totals to increases. One thread at a time may use it.
 class RefusalCounter {

@@ -2,6 +2,8 @@
 
 // The task filters that /v1/tasks and /v1/prometheus share.
 
+#include <functional>
+
 #include "daemon/http/router.hpp"
 #include "daemon/lb/listings.hpp"
 #include "daemon/queries/query_module.hpp"
@@ -19,11 +21,14 @@ inline TaskFilter parse_task_filter(const Request& request,
 }
 
 /// Calls `visit` with each matching task. `candidates` come from TaskFilter::candidates().
-void for_each_match(const StoredTasks& candidates, TaskFilter filter, const auto& visit) {
+/// `is_wanted` can exclude a task before it is decoded.
+void for_each_match(const StoredTasks& candidates, TaskFilter filter, const auto& visit,
+                    const std::function<bool(const TaskId&)>& is_wanted = {}) {
   for (const auto& stored : candidates) filter.app.note(stored->id());
   for (const auto& stored : candidates) {
     // Each blocking query rebuilds its list after every change, so skip other tasks cheaply.
     if (!filter.id.empty() && stored->id().str() != filter.id) continue;
+    if (is_wanted && !is_wanted(stored->id())) continue;
     if (!filter.app.matches(stored->id(), stored->name(), stored->discovery_name())) continue;
     const Task task = stored->task();
     if (filter.matches(task)) visit(task);

@@ -2,12 +2,14 @@
 
 #include <array>
 #include <functional>
+#include <limits>
 #include <string_view>
 
 #include <boost/json/monotonic_resource.hpp>
 #include <boost/json/serialize.hpp>
 
 #include "base/hash.hpp"
+#include "base/text.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/lb/listings.hpp"
 #include "daemon/queries/query_module.hpp"
@@ -24,14 +26,26 @@ std::string serialize_task(const api::Task& task) {
   return json::serialize(api::to_json(task, &memory));
 }
 
+/// Selects tasks by a part of their ID.
+struct TaskSearch {
+  std::string text;  // in lower case; empty text matches all tasks
+  std::size_t limit = std::numeric_limits<std::size_t>::max();
+
+  bool matches(const TaskId& id) const {
+    return text.empty() || ascii_lower(id.str()).contains(text);
+  }
+};
+
 /// Serializes task by task, because a JSON tree of 100,000 tasks is many times larger than its
 /// text.
 HttpResponse tasks_response(const StoredTasks& tasks, const TaskFilter& filter,
+                            const TaskSearch& search,
                             const std::map<TaskKey, std::string>& health_reasons) {
   std::string body = "[";
   std::uint64_t hash = 0;
-  for_each_match(tasks, filter, [&](const Task& task) {
-    if (body.size() > 1) body += ",\n";
+  std::size_t listed = 0;
+  const auto append = [&](const Task& task) {
+    if (listed++ > 0) body += ",\n";
     api::Task entry = describe_task(task);
     const std::size_t begin = body.size();
     body += serialize_task(entry);
@@ -41,19 +55,27 @@ HttpResponse tasks_response(const StoredTasks& tasks, const TaskFilter& filter,
     if (reason == health_reasons.end()) return;
     entry.health_reason = reason->second;
     body.replace(begin, std::string::npos, serialize_task(entry));
-  });
+  };
+  for_each_match(tasks, filter, append,
+                 [&](const TaskId& id) { return listed < search.limit && search.matches(id); });
   return {.body = std::move(body) + "]\n", .content = hash};
 }
 
 }  // namespace
 
 void add_tasks_route(Router& router, const QueryModule::Dependencies& modules) {
-  const auto list_tasks = [&modules](const Request& request) {
+  const auto list_tasks = [&modules](const Request& request) -> Reply {
+    TaskSearch search{.text = ascii_lower(request.text("contains"))};
+    if (request.has("limit")) {
+      const auto limit = request.number<std::size_t>("limit");
+      if (!limit) return text_reply(400, "limit: expected a number of tasks");
+      search.limit = *limit;
+    }
     TaskFilter filter = parse_task_filter(request, modules);
     StoredTasks candidates = filter.candidates(modules.state.task_index());
-    return cacheable({[tasks = std::move(candidates), filter = std::move(filter),
+    return cacheable({[tasks = std::move(candidates), filter = std::move(filter), search,
                        reasons = modules.scheduler.health_reasons()] {
-                        return tasks_response(tasks, filter, reasons);
+                        return tasks_response(tasks, filter, search, reasons);
                       },
                       Cost::listing});
   };

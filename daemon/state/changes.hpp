@@ -24,7 +24,7 @@ class RecentChanges {
   struct Change {
     std::uint64_t id = 0;  // grows, also over restarts; never used twice
     WallTime at;
-    std::string what;  // "joined", "left", "draining", "ejected", "back" (of backends), or "other"
+    std::string what;  // see the schema Changes in docs/openapi.yaml
     std::string text;  // one line; names in it are whatever people called their tasks
   };
 

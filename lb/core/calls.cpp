@@ -7,9 +7,6 @@
 namespace muster::lb {
 namespace {
 
-/// With fewer recent connections than this, the rate is averaged over a longer window.
-constexpr std::uint64_t kMinRecentConnections = 10;
-
 /// The weights of socket samples. An old socket may be long-lived, so it says little about the
 /// rate.
 constexpr double kNewSocketWeight = 1;
@@ -74,10 +71,19 @@ Caller most_likely_caller(const HostCallers& host, const Vip& vip) {
 
 }  // namespace
 
+void FlowCount::add_closed(double age_seconds) {
+  ++closed;
+  // The kernel rounds the remaining time down to whole seconds.
+  if (age_seconds <= kRecentSeconds) ++recently_closed;
+  latest_ages.insert(std::ranges::upper_bound(latest_ages, age_seconds), age_seconds);
+  if (latest_ages.size() > kMinSample) latest_ages.pop_back();
+}
+
 double FlowCount::per_second(double retention_seconds) const noexcept {
   const auto recent_rate = static_cast<double>(recently_closed + reset) / kRecentSeconds;
-  if (recently_closed + reset >= kMinRecentConnections) return recent_rate;
-  return static_cast<double>(closed) / retention_seconds +
+  if (recently_closed + reset >= kMinSample) return recent_rate;
+  const double window = latest_ages.size() < kMinSample ? retention_seconds : latest_ages.back();
+  return static_cast<double>(latest_ages.size()) / window +
          static_cast<double>(reset) / kRecentSeconds;
 }
 
@@ -100,10 +106,7 @@ void Flows::add(const Flow& flow, bool is_local) {
       ++count.reset;
       break;
     case Flow::Stage::closed:
-      ++count.closed;
-      const double retention = retention_seconds(flow.vip.protocol);
-      // The kernel rounds the remaining time down to whole seconds.
-      if (flow.remaining_seconds >= retention - FlowCount::kRecentSeconds) ++count.recently_closed;
+      count.add_closed(retention_seconds(flow.vip.protocol) - flow.remaining_seconds);
       break;
   }
 }

@@ -45,14 +45,19 @@ struct Call {
 /// Counts the conntrack entries from one address to one VIP.
 struct FlowCount {
   static constexpr double kRecentSeconds = 10;
+  /// With fewer recent connections than this, the rate is averaged over a longer window.
+  static constexpr std::size_t kMinSample = 10;
 
   std::uint64_t open = 0;
   std::uint64_t closed = 0;           // closed, but still in conntrack
   std::uint64_t recently_closed = 0;  // the subset that closed in the last kRecentSeconds
   std::uint64_t reset = 0;            // reset or refused; conntrack keeps these for kRecentSeconds
+  /// The seconds since the latest kMinSample connections closed, in ascending order.
+  std::vector<double> latest_ages = {};
 
+  void add_closed(double age_seconds);
   /// Estimates the connection rate from the last kRecentSeconds or, if that sample is small, from
-  /// all `retention_seconds` for which conntrack keeps closed connections.
+  /// the latest kMinSample connections. conntrack keeps closed connections for `retention_seconds`.
   double per_second(double retention_seconds) const noexcept;
 };
 

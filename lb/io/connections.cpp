@@ -219,6 +219,23 @@ void ConnectionCounter::add(const NewConnections& growth) {
   }
 }
 
+void ConnectionCounter::discount(const NewConnections& retransmissions) {
+  for (const auto& [vip, backends] : retransmissions) {
+    for (const auto& [backend, count] : backends) retransmissions_[vip][backend] += count;
+  }
+}
+
+/// Drops the remainder, because some SYNs are never counted, as with affinity.
+NewConnections ConnectionCounter::without_retransmissions(NewConnections growth) {
+  auto retransmissions = std::exchange(retransmissions_, {});
+  for (auto& [vip, backends] : growth) {
+    const auto repeated = retransmissions.find(vip);
+    if (repeated == retransmissions.end()) continue;
+    for (auto& [backend, count] : backends) count -= std::min(count, repeated->second[backend]);
+  }
+  return growth;
+}
+
 /// Synchronizes the totals with `state`: removes the entries of deleted VIPs and backends, and adds
 /// one for each new VIP, and for each new backend that gets a metric series.
 void ConnectionCounter::keep(const KernelState& state) {
@@ -277,8 +294,8 @@ std::shared_ptr<const ConnectionTotals> ConnectionCounter::update(const KernelSt
   if (!begun_) return begin(state);
   next_reading();
   const bool by_backend = !state.backend_connections.empty();
-  add(growth_.update(counts_of(state), by_backend ? kBackendPatience : std::uint8_t{1},
-                     std::move(removed)));
+  add(without_retransmissions(growth_.update(
+      counts_of(state), by_backend ? kBackendPatience : std::uint8_t{1}, std::move(removed))));
   keep(state);
   return snapshot();
 }
@@ -286,7 +303,7 @@ std::shared_ptr<const ConnectionTotals> ConnectionCounter::update(const KernelSt
 std::shared_ptr<const ConnectionTotals> ConnectionCounter::update(std::vector<SlotCount> counts,
                                                                   std::vector<SlotCount> removed) {
   next_reading();
-  add(growth_.update(std::move(counts), 1, std::move(removed)));
+  add(without_retransmissions(growth_.update(std::move(counts), 1, std::move(removed))));
   return snapshot();
 }
 

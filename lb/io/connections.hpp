@@ -118,6 +118,8 @@ class ConnectionCounter {
                                                  std::vector<SlotCount> removed = {});
   /// What was counted elsewhere.
   void add(const NewConnections& growth);
+  /// Subtracts retransmitted SYNs from the growth that the next update() finds.
+  void discount(const NewConnections& retransmissions);
   /// Vips whose connections were opened long ago have traffic, too.
   void note(const Traffic& traffic);
   bool knows(const Vip& vip) const { return totals_.vips.contains(vip); }
@@ -127,11 +129,13 @@ class ConnectionCounter {
 
  private:
   void next_reading() noexcept;
+  NewConnections without_retransmissions(NewConnections growth);
   void use_place(ConnectionTotals::OfVip& total);
   void keep(const KernelState& state);
   ConnectionTotals::OfVip& total_of(const Vip& vip);
 
   ConnectionGrowth growth_;
+  NewConnections retransmissions_;
   std::set<Vip> ignored_;
   bool begun_ = false;
   bool has_tcp_activity_ = false;

@@ -10,11 +10,16 @@ void HealthMonitor::record_failures(const std::vector<Unanswered>& connections,
                                     bool bypasses_host) {
   const TimePoint now = Clock::now();
   std::vector<Vip> changed;
-  for (const auto& [vip, backend] : connections) {
+  NewConnections retransmissions;
+  for (const auto& [vip, backend, client, next_backend] : connections) {
     // Other programs use DNAT too, such as Docker for published ports.
     if (!context_.shared.table.is_declared(vip) && !health().has_inherited(vip)) continue;
     context_.shared.metrics.unanswered.Increment();
     context_.count_failure(vip);
+    if (next_backend) ++retransmissions[vip][*next_backend];
+    if (client && attempts_.record({*client, vip, backend, next_backend}, now)) {
+      ++retransmissions[vip][backend];
+    }
     if (Clock::now() - now >= kSlice) continue;  // a sample is enough during a flood
     const bool was_overloaded = health().was_overloaded(vip);
     if (health().record_failure(vip, backend, now, bypasses_host)) {
@@ -23,6 +28,7 @@ void HealthMonitor::record_failures(const std::vector<Unanswered>& connections,
     }
     if (!was_overloaded && health().was_overloaded(vip)) report_overload(vip);
   }
+  if (!retransmissions.empty()) context_.count_retransmissions(std::move(retransmissions));
   if (!changed.empty()) {
     context_.reselect(changed, now);
     context_.wake();  // for the end of the ejection

@@ -10,6 +10,8 @@
 #include <vector>
 
 #include "base/io/backend_prober.hpp"
+#include "lb/core/connect_attempts.hpp"
+#include "lb/io/connections.hpp"
 #include "lb/io/kernel.hpp"
 
 namespace muster::lb {
@@ -23,6 +25,8 @@ class HealthMonitor : public std::enable_shared_from_this<HealthMonitor> {
     std::function<void(const Vip&)> count_failure;
     std::function<void(const std::vector<Vip>&, TimePoint)> reselect;  // updates the kernel
     std::function<void()> wake;  // VipTable::next() may have changed
+    /// Receives the retransmitted SYNs, which were balanced like new connections.
+    std::function<void(NewConnections)> count_retransmissions;
   };
 
   explicit HealthMonitor(Context context)
@@ -34,6 +38,7 @@ class HealthMonitor : public std::enable_shared_from_this<HealthMonitor> {
   void start_due_probes();
   /// Returns the start of each outage, by a label such as `web.marathon:80`.
   std::map<std::string, TimePoint> check_outages();
+  ConnectionsByClient take_failed_connections() { return attempts_.take_failed(); }
   /// Cancels all probes, so that the event loop can end.
   void stop();
 
@@ -47,6 +52,7 @@ class HealthMonitor : public std::enable_shared_from_this<HealthMonitor> {
   Context context_;
   std::shared_ptr<BackendProber> prober_;
   std::deque<std::pair<Vip, Endpoint>> due_probes_;  // limited by ProbeSchedule::kMaxInFlight
+  ConnectAttempts attempts_;
   bool is_batch_posted_ = false;
 };
 

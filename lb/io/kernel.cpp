@@ -220,7 +220,7 @@ void Kernel::finish_sample(const Result<ConnectionSamples>& samples,
 
 std::vector<Unanswered> Kernel::take_unanswered() {
   std::vector<Unanswered> failures = driver_->take_unanswered();
-  for (const auto& [vip, backend] : failures) {
+  for (const auto& [vip, backend, client, next_backend] : failures) {
     if (!programmer_.load().tracks(vip)) continue;
     // Network policy may have denied the client, so a protected backend must also fail its probes.
     if (!shared_.table.health().is_protected(vip, backend) ||

@@ -52,7 +52,7 @@ TEST_CASE("a rolling deployment loses no connection counts") {
   }
   constexpr std::uint64_t kTotal = kReplacements * kConnectionsPerStep;
   CHECK(eventually([&] { return counted_connections(node) >= kTotal; }));
-  // A SYN that is retransmitted on an overloaded machine is balanced and counted again.
+  // On an overloaded machine, a SYN is retransmitted, and the daemon may be too late to see that.
   const auto retransmitted = node.metric("muster_lb_unanswered_connections_total");
   CHECK(counted_connections(node) <= kTotal + static_cast<std::uint64_t>(retransmitted));
 }

@@ -205,6 +205,9 @@ struct ForwardOutcome {
 struct Unanswered {
   Vip vip;
   Endpoint backend;
+  // These two are known only in the host's namespace. See ConnectAttempts::Syn.
+  std::optional<Endpoint> client = {};
+  std::optional<Endpoint> next_backend = {};
 };
 
 /// What other programs have changed.

@@ -58,7 +58,18 @@ std::optional<Unanswered> read(const netlink::Message& message) {
   const auto backend = flow_end(netlink::find(attributes, CTA_TUPLE_REPLY).value, family,
                                 IPPROTO_TCP, FlowEnd::source);
   if (!dialled || !backend || *dialled == *backend) return std::nullopt;
-  return Unanswered{{Protocol::tcp, *dialled}, *backend};
+  const auto client = flow_end(netlink::find(attributes, CTA_TUPLE_ORIG).value, family, IPPROTO_TCP,
+                               FlowEnd::source);
+  return Unanswered{{Protocol::tcp, *dialled}, *backend, client};
+}
+
+/// Returns the backend of the entry that a retransmitted SYN has created, if there is one.
+std::optional<Endpoint> find_next_backend(netlink::Socket& socket, const Endpoint& client,
+                                          const Vip& vip) {
+  const auto flow = conntrack::find_flow(socket, IPPROTO_TCP, client, vip.endpoint);
+  if (!flow) return std::nullopt;
+  return flow_end(netlink::find(*flow, CTA_TUPLE_REPLY).value, client.address.family(), IPPROTO_TCP,
+                  FlowEnd::source);
 }
 
 }  // namespace
@@ -68,7 +79,10 @@ Result<UnansweredWatch> UnansweredWatch::open(netlink::Source* source) {
   if (!socket) return socket.error();
   if (const auto done = only_unanswered(socket->fd()); !done) return done.error();
   if (const auto done = socket->join(NFNLGRP_CONNTRACK_DESTROY); !done) return done.error();
-  return UnansweredWatch{std::move(*socket)};
+  if (source != nullptr) return UnansweredWatch{std::move(*socket), std::nullopt};
+  auto lookups = netlink::Socket::open(NETLINK_NETFILTER);
+  if (!lookups) return lookups.error();
+  return UnansweredWatch{std::move(*socket), std::move(*lookups)};
 }
 
 std::vector<Unanswered> UnansweredWatch::drain() {
@@ -81,6 +95,11 @@ std::vector<Unanswered> UnansweredWatch::drain() {
     while (const auto message = messages.next()) {
       if (const auto one = read(*message)) all.push_back(*one);
     }
+  }
+  // A lookup overwrites the receive buffer, so it must follow the loop above.
+  for (Unanswered& one : all) {
+    if (!lookups_) one.client.reset();
+    if (one.client) one.next_backend = find_next_backend(*lookups_, *one.client, one.vip);
   }
   return all;
 }

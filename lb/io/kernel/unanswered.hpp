@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "base/io/netlink.hpp"
@@ -33,9 +34,11 @@ class UnansweredWatch {
 
  private:
   static constexpr std::size_t kMaxDatagrams = 256;
-  explicit UnansweredWatch(netlink::Socket socket) : socket_{std::move(socket)} {}
+  UnansweredWatch(netlink::Socket socket, std::optional<netlink::Socket> lookups)
+      : socket_{std::move(socket)}, lookups_{std::move(lookups)} {}
 
   netlink::Socket socket_;
+  std::optional<netlink::Socket> lookups_;  // only in the host's namespace
 };
 
 /// Returns true if net.netfilter.nf_conntrack_events is 0 in the calling thread's namespace. The

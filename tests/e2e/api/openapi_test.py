@@ -303,7 +303,7 @@ def successful_requests(api):
     wait_for_optional_keys(api)
     task = api.cluster.get(1, "/v1/tasks?app=web")[0]
     for target in ("/healthz", "/readyz", "/metrics", "/v1/vips?vip=web.marathon:80", "/v1/vips?since=0&open=1", "/v1/vips?since=0&first=1",
-                   f"/v1/tasks?app=web&vip=web.marathon:80/tcp&node={task['agent_id']}&id={task['id']}", "/v1/records?contains=web&limit=1",
+                   f"/v1/tasks?app=web&vip=web.marathon:80/tcp&node={task['agent_id']}&id={task['id']}&contains=web&limit=1", "/v1/records?contains=web&limit=1",
                    "/v1/arrived?app=web&instances=3&since=1&framework=marathon", "/v1/arrived?app=unknown", "/v1/connections?app=web&vip=web.marathon:80",
                    f"/v1/connections?task={task['id']}", "/v1/calls", "/v1/calls?app=web", "/v1/connectivity", "/v1/hosts/unknown.mesos",
                    "/v1/apps", "/v1/apps?nodes=all", "/v1/diagnosis/app?app=web&probe=true", "/v1/diagnosis/app?app=overlay", "/v1/diagnosis/vips?vip=web&probe=true",

@@ -123,10 +123,19 @@ TEST_CASE("a host process is identified by its task, its cgroup or its name") {
   }
 }
 
-TEST_CASE("the connection rate uses the last 10 s, or two minutes if there are few connections") {
+/// Returns the rate of `total` connections at equal intervals, the last of them `idle` s ago.
+double rate_of(int total, double interval, double idle = 0) {
+  FlowCount count;
+  for (int i = total; i > 0; --i) count.add_closed(idle + i * interval);
+  return count.per_second(120);
+}
+
+TEST_CASE("the connection rate uses the last 10 s, or the last connections if there are few") {
   CHECK(FlowCount{.closed = 120'000, .recently_closed = 10'000}.per_second(120) ==
         doctest::Approx(1000));
-  CHECK(FlowCount{.closed = 12, .recently_closed = 1}.per_second(120) == doctest::Approx(0.1));
+  CHECK(rate_of(60, 2) == doctest::Approx(0.5));
+  CHECK(rate_of(6, 20) == doctest::Approx(0.05));
+  CHECK(rate_of(1120, 1.0 / 16, 50) < 0.2);  // the traffic stopped 50 s ago
   CHECK(FlowCount{.reset = 5}.per_second(120) == doctest::Approx(0.5));  // resets expire after 10 s
   CHECK(FlowCount{.open = 9}.per_second(120) == 0);
 }

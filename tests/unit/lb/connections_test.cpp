@@ -23,6 +23,15 @@ const Endpoint kB = at("10.0.0.2:1");
 
 using Counts = std::vector<SlotCount>;
 
+TEST_CASE("retransmitted SYNs are not counted, and an excess of them hides no later connection") {
+  ConnectionCounter counter;
+  counter.discount({{kWeb, {{kA, 8}}}});
+  CHECK(counter.update(Counts{{kWeb, 0, kA, 10}})->vips.at(kWeb).connections == 2);
+  counter.discount({{kWeb, {{kA, 5}}}});
+  CHECK(counter.update(Counts{{kWeb, 0, kA, 11}})->vips.at(kWeb).connections == 2);
+  CHECK(counter.update(Counts{{kWeb, 0, kA, 14}})->vips.at(kWeb).connections == 5);
+}
+
 TEST_CASE("what slots of another namespace have counted since the last reading is told once") {
   struct Row {
     const char* what;

@@ -124,9 +124,9 @@ TEST_CASE("a dropped task is a failure, and a long message keeps its end") {
                       R"("message":"Failed )" + std::string(340, 'x') + R"(: No such user")"));
   const auto failures = mirror.state.take_failures();
   REQUIRE(failures.size() == 1);
-  CHECK(failures[0].second.starts_with("TASK_DROPPED \"Failed"));
-  CHECK(failures[0].second.ends_with("No such user\""));
-  CHECK(failures[0].second.size() < 220);
+  CHECK(failures[0].status.starts_with("TASK_DROPPED \"Failed"));
+  CHECK(failures[0].status.ends_with("No such user\""));
+  CHECK(failures[0].status.size() < 220);
 }
 
 TEST_CASE("a failure's message loses its secrets before it is shortened") {
@@ -137,7 +137,7 @@ TEST_CASE("a failure's message loses its secrets before it is shortened") {
                           R"(\u0040repo\/a.tgz?sig=x\nstatus 403")"));
   const auto failures = mirror.state.take_failures();
   REQUIRE(failures.size() == 1);
-  CHECK(failures[0].second == R"(TASK_FAILED "https://***@repo/a.tgz?***\nstatus 403")");
+  CHECK(failures[0].status == R"(TASK_FAILED "https://***@repo/a.tgz?***\nstatus 403")");
 }
 
 TEST_CASE("a failure's message is quoted as in JSON") {
@@ -146,7 +146,7 @@ TEST_CASE("a failure's message is quoted as in JSON") {
   mirror(task_updated("a", "TASK_FAILED", R"("message":"\u001b[31m \"red\"")"));
   const auto failures = mirror.state.take_failures();
   REQUIRE(failures.size() == 1);
-  CHECK(failures[0].second == R"(TASK_FAILED "\u001b[31m \"red\"")");
+  CHECK(failures[0].status == R"(TASK_FAILED "\u001b[31m \"red\"")");
 }
 
 TEST_CASE("lost and unreachable tasks come back by TASK_ADDED") {
