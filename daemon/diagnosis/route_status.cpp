@@ -94,7 +94,7 @@ AppFinding diagnose_certificates(const api::EdgeApp& app, const api::Edge& ingre
 AppFinding route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
                          const InstanceTally& instances, edge::Omission omission) {
   if (!ingress.haproxy.answers) {
-    return {Severity::failed, Reason::edge, "HAProxy is not running on the edge node",
+    return {Severity::failed, Reason::edge, "HAProxy on the edge node is stopped or unresponsive",
             "Run `systemctl status muster-edge` on the edge node"};
   }
   if (!app.left_out.empty()) {
