@@ -17,10 +17,7 @@ muster_library(metrics
   DEPENDS muster::base muster::base::io muster::metrics::gzip muster::metrics::instruments Boost::json)
 
 # The status page's files are embedded in the binary, so they need no installation.
-set(page_files)
-foreach(name index.html page.css calls.css runbook.css icon.svg apps.js policy.js calls.js calls_model.js dom.js edge.js failing_apps.js feed.js model.js networks.js nodes.js page.js place.js problems.js rates.js task_list.js tasks.js view.js vips.js)
-  list(APPEND page_files ${CMAKE_CURRENT_SOURCE_DIR}/page/${name})
-endforeach()
+file(GLOB page_files CONFIGURE_DEPENDS page/*.html page/*.css page/*.svg page/*.js)
 set(runbook_inputs ${CMAKE_CURRENT_SOURCE_DIR}/page/render_runbook.py ${PROJECT_SOURCE_DIR}/docs/runbook.md
   ${PROJECT_SOURCE_DIR}/docs/reference/problems.md)
 set(runbook ${CMAKE_CURRENT_BINARY_DIR}/runbook.html)

@@ -1,29 +1,34 @@
 // The list of apps, and the diagnosis of the app that is selected in the URL. Loaded after the first poll.
 
-import {byId, kPage, List, make, more, setText, setAttr, withCode, wrappable} from './dom.js';
-import {count, levelOf, words} from './model.js';
+import {byId, kPage, List, make, more, setText, setAttr, setTextWithCode, withCode, wrappable} from './dom.js';
+import {count, levelOf, unheardText, words} from './model.js';
+import {appNames, kMatch, matcher} from './names.js';
 import {linkTo} from './place.js';
 import {denialText} from './policy.js';
+import {nodeVerdict} from './problems.js';
+import {TaskSearch} from './task_list.js';
+import {bindInput} from './view_state.js';
 
 const apps = new List(byId('apps-list'), ({id}) => {
   const dot = make('span', {class: 'dot', 'aria-hidden': 'true'}), note = make('small');
   return {
-    element:
-        make('li', {}, dot, make('div', {}, make('a', {class: 'mono', href: linkTo({app: id}), title: id}, id), note)),
+    element: make(
+        'li', {}, dot, make('div', {}, make('a', {class: 'mono', href: linkTo({app: id})}, ...wrappable(id)), note)),
     update({level, text}) {
       setAttr(dot, 'data-state', level);
       setText(note, text);
     },
   };
-}, byId('apps'));
+});
 
 const kFirstApps = 24;
-let limit = kFirstApps, latest = [[], {}];
+let limit = kFirstApps, latest = [[], {}], shownNames = [];
+const taskSearch = new TaskSearch(byId('apps-empty'));
 byId('apps-more').addEventListener('click', () => {
   limit += kPage;
   showApps(...latest);
 });
-byId('apps-filter').addEventListener('input', () => {
+bindInput(byId('apps-filter'), 'apps', () => {
   limit = kFirstApps;
   showApps(...latest);
 });
@@ -33,7 +38,8 @@ const kRanks = ['bad', 'warn', 'good', 'quiet'];
 /** `impairment` is a reason that the app's health record does not cover, such as an invalid label. */
 function rowOf(id, {status, usable, wanted}, impairment) {
   const isOk = status.state === 'ok', reason = isOk ? impairment : status.reason;
-  const instances = `${count(usable)} of ${count(wanted)}`;
+  // The scheduler's number arrives some seconds after the tasks.
+  const instances = `${count(usable)} of ${count(Math.max(usable, wanted))}`;
   const text = reason === 'suspended' ? status.cause.replace(/^the app was /, '') : words(reason ?? '');
   return {
     id,
@@ -42,21 +48,32 @@ function rowOf(id, {status, usable, wanted}, impairment) {
   };
 }
 
-/** `list` is from /v1/apps. `status` is from /v1/status, and is newer. */
+/** `list` has the rows of /v1/apps. `status` is from /v1/status, and adds the failures on other nodes. */
 export function showApps(list, status) {
   latest = [list, status];
   const reasons = new Map([...status.impaired ?? []].reverse().map(({app, reason}) => [app, reason]));
-  const filter = byId('apps-filter').value.trim().toLowerCase();
-  const records = new Map([...list, ...status.apps?.failing ?? []].map(({id, health}) => [id, health]));
-  const rows = [...records]
-                   .filter(([id]) => id.toLowerCase().includes(filter))
-                   .map(([id, health]) => rowOf(id, health, reasons.get(id)))
-                   .sort((a, b) => kRanks.indexOf(a.level) - kRanks.indexOf(b.level));
+  const filter = byId('apps-filter').value, match = matcher(filter), isUnreliable = Boolean(nodeVerdict(status));
+  const byAppId = Map.groupBy([...list, ...status.apps?.failing ?? []], ({id}) => id);
+  const isListed = (records) => filter === '' ||
+      match(records.flatMap((record) => [...appNames(record), ...record.health.vips ?? []])) !== kMatch.none;
+  const rows = [...byAppId]
+                   .filter(([, records]) => isListed(records))
+                   .map(([id, records]) => rowOf(id, records.at(-1).health, reasons.get(id)))
+                   .sort((a, b) => kRanks.indexOf(a.level) - kRanks.indexOf(b.level) || (a.id < b.id ? -1 : 1));
+  const shown = rows.slice(0, limit);
+  shownNames = shown.flatMap(({id}) => byAppId.get(id).map(({name}) => name));
   byId('apps-section').hidden = byId('apps-place').hidden = list.length === 0;
-  apps.show(rows.slice(0, limit), ({id}) => id);
-  setText(byId('apps-count'), count(rows.length));
+  apps.show(shown.map((row) => (isUnreliable && row.level === 'good' ? {...row, level: 'quiet'} : row)), ({id}) => id);
+  setText(
+      byId('apps-count'),
+      rows.length === byAppId.size ? count(rows.length) : `${count(rows.length)} of ${count(byAppId.size)}`);
+  byId('apps-empty').hidden = rows.length > 0;
+  taskSearch.find(rows.length === 0 ? filter : '');
   more(byId('apps-more'), rows.length - limit);
 }
+
+/** Returns the names of the apps that the list shows. */
+export const visibleNames = () => shownNames;
 
 const dot = (state, label) => make('span', {class: 'dot', role: 'img', 'data-state': state, 'aria-label': label});
 const mono = (text) => make('span', {class: 'mono'}, ...wrappable(text));
@@ -120,21 +137,20 @@ function partsOf(app) {
         ...app.denied.map((denial) => line(denialText(denial)))
       ]
     ],
-    ['Incomplete', app.unheard.map(({node, why}) => line(`No data from node ${node}, which ${why}.`))],
+    ['Incomplete', app.unheard.map((node) => line(unheardText(node)))],
   ].filter(([, lines]) => lines.length > 0);
 }
 
 let shownText = '';
 
-/** `app` is from /v1/diagnosis/app, or a message if the request failed. */
+/** `app` is from /v1/diagnosis/app, a message if the request failed, or null while loading. */
 export function showApp(app) {
   const text = JSON.stringify(app), parts = byId('app-parts');
   if (text === shownText && parts.hasChildNodes()) return;  // keeps the focus and the text selection
   shownText = text;
-  const isMessage = typeof app === 'string';
-  setText(byId('app-empty'), isMessage ? app : '');
+  const isMessage = app === null || typeof app === 'string';
+  setTextWithCode(byId('app-empty'), isMessage ? app ?? 'Loading the diagnosis…' : '');
   parts.hidden = isMessage;
-  if (parts.contains(document.activeElement)) byId('app').focus({preventScroll: true});
   parts.replaceChildren(
       ...(isMessage ? [] : partsOf(app))
           .map(([title, lines]) => make('div', {}, make('dt', {}, title), make('dd', {}, make('ul', {}, ...lines)))));

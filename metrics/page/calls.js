@@ -1,9 +1,12 @@
 // The service map, as a diagram and as a table. Loaded after the first poll.
 
-import {graphOf, findApp, around, overview, traffic} from './calls_model.js';
+import {graphOf, findApp, around, overview, totalRate, traffic} from './calls_model.js';
 import {byId, kPage, List, make, more, setText, setAttr} from './dom.js';
-import {callNames, count, levelOf, rate, vipState, words} from './model.js';
+import {callNames, count, keepEnd, levelOf, rate, unheardText, vipState, words} from './model.js';
+import {kMatch} from './names.js';
 import {linkTo} from './place.js';
+import {TaskSearch} from './task_list.js';
+import {bindInput} from './view_state.js';
 
 const kSvg = 'http://www.w3.org/2000/svg';
 const kBox = {
@@ -12,6 +15,7 @@ const kBox = {
   minWidth: 136
 };                            // px
 const kLongName = 16;         // characters; a longer name takes two lines
+const kMaxName = 30;          // characters that fit into two lines
 const kRow = 12, kBend = 16;  // px: the gap between boxes, and the height of a line that passes a column
 const kMinGap = 56;           // px between columns
 const kFewLines = 18;         // up to this many lines, every line shows its rate
@@ -23,7 +27,8 @@ const styled = new Promise((done) => {
 document.head.append(style);
 
 const linkToApp = (app) => (app === undefined ? '#calls' : linkTo({calls: app}));
-function amount({open, perSecond, failedPerSecond}) {
+function amount({kind, open, perSecond, failedPerSecond}) {
+  if (kind === 'denied') return `${rate(perSecond)}/s denied`;
   if (failedPerSecond > 0) return `${rate(failedPerSecond)}/s failed`;
   return perSecond > 0 ? `${rate(perSecond)}/s` : `${count(open)} open`;
 }
@@ -51,10 +56,9 @@ const boxes = new List(byId('calls-boxes'), () => {
     element,
     update({item, x, y, width}) {
       const {key} = item, text = graph.names.get(key) ?? key, state = states.get(key);
-      const sum = (side) =>
-          graph.links.filter((link) => link[side] === key).reduce((all, link) => all + link.perSecond, 0);
+      const sum = (side) => totalRate(graph, key, side);
       const trouble = state && state.state !== 'good' ? `! ${state.text}` : '';
-      setText(name, text);
+      setText(name, keepEnd(text, kMaxName));
       setText(
           note,
           trouble ||
@@ -70,7 +74,7 @@ const boxes = new List(byId('calls-boxes'), () => {
       Object.assign(element.style, {left: `${x}px`, top: `${y}px`, width: `${width}px`, height: `${kBox.height}px`});
     },
   };
-}, byId('calls'));
+});
 
 /** Sets the center (x, y) of each box and bend, and returns the diagram's dimensions. */
 function measure(columns, room) {
@@ -197,12 +201,13 @@ const rows = new List(byId('calls-rows'), () => {
         setText(links[i], graph.names.get(key) ?? key);
         setAttr(links[i], 'href', linkToApp(key));
       });
-      const failed = link.failedPerSecond > 0 ? rate(link.failedPerSecond) : '';
-      [[...link.vias].join(', '), rate(link.perSecond), failed, count(link.open), [...link.nodes].join(', ')].forEach(
-          (text, i) => setText(cells[i + 2], text));
+      const [passed, lost] = link.kind === 'denied' ? [0, link.perSecond] : [link.perSecond, link.failedPerSecond];
+      [[...link.vias].join(', '), rate(passed), lost > 0 ? rate(lost) : '', count(link.open),
+       [...link.nodes].join(', ')]
+          .forEach((text, i) => setText(cells[i + 2], text));
     },
   };
-}, byId('calls'));
+});
 
 function caption(picture) {
   if (graph.links.length === 0) return `No recent connections to any VIP.`;
@@ -241,6 +246,24 @@ function show() {
   byId('calls-scroll').hidden = listed.length === 0;
   more(byId('calls-more'), listed.length - limit);
   setText(byId('calls-missed'), omissions);
+  byId('calls-window').hidden = listed.length === 0;
+  showSearch();
+}
+
+const search = byId('calls-find'), taskSearch = new TaskSearch(byId('calls-unknown'));
+
+function showSearch() {
+  const isUnknown = search.value.trim() !== '' && findApp(graph, search.value) === undefined;
+  setText(byId('calls-unknown'), isUnknown ? 'No service with that name has recent connections.' : '');
+  taskSearch.find(isUnknown ? search.value : '');
+}
+bindInput(search, 'service', showSearch);
+for (const id of ['calls-back', 'calls-boxes', 'calls-rows']) {
+  byId(id).addEventListener('click', ({target}) => {
+    if (!target.closest('a')) return;
+    search.value = '';
+    search.dispatchEvent(new Event('input'));
+  });
 }
 
 byId('calls-more').addEventListener('click', () => {
@@ -249,12 +272,7 @@ byId('calls-more').addEventListener('click', () => {
 });
 byId('calls-form').addEventListener('submit', (event) => {
   event.preventDefault();
-  const found = findApp(graph, byId('calls-find').value);
-  setText(
-      byId('calls-unknown'),
-      found === undefined && byId('calls-find').value.trim() !== '' ?
-          'No service with that name has recent connections.' :
-          '');
+  const found = findApp(graph, search.value);
   if (found !== undefined) location.hash = linkToApp(found);
 });
 new ResizeObserver(() => show()).observe(byId('calls-inside'));
@@ -266,7 +284,7 @@ new ResizeObserver(() => show()).observe(byId('calls-inside'));
 export async function showCalls(answer, latest, app, idOf) {
   await styled;
   omissions = [
-    ...(answer.unheard ?? []).map(({node, why}) => `No data from node ${node}, which ${why}.`),
+    ...(answer.unheard ?? []).map(unheardText),
     ...(answer.more > 0 ? [`${count(answer.more)} connections from the least active clients are omitted.`] : [])
   ].join(' ');
   graph = graphOf(answer.calls ?? [], idOf);
@@ -274,9 +292,7 @@ export async function showCalls(answer, latest, app, idOf) {
   const isOther = app !== requestedApp;
   requestedApp = app;
   if (isOther) limit = kPage;
-  chosen = graph.names.has(app) ?
-      app :
-      [...graph.names.keys()].find((key) => key.toLowerCase() === app?.toLowerCase()) ?? app;
+  chosen = graph.names.has(app) ? app : findApp(graph, app ?? '', kMatch.exact) ?? app;
   byId('calls-names')
       .replaceChildren(
           ...[...graph.names.keys()].filter((key) => !key.includes(':')).sort().map((key) => make('option', {
@@ -284,6 +300,8 @@ export async function showCalls(answer, latest, app, idOf) {
                                                                                     })));
   show();
   const own = byId('calls-boxes').querySelector('[data-chosen=true]');
-  if (isOther && own)
-    byId('calls-picture').scrollLeft = own.offsetLeft - (byId('calls-picture').clientWidth - own.offsetWidth) / 2;
+  if (!isOther || !own) return;
+  byId('calls-picture').scrollLeft = own.offsetLeft - (byId('calls-picture').clientWidth - own.offsetWidth) / 2;
+  // The first data may have moved the section since the page scrolled to it.
+  if (document.activeElement === byId('calls')) byId('calls').scrollIntoView();
 }

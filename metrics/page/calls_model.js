@@ -1,5 +1,7 @@
 // The layout of the service map: which apps it shows, and where. No DOM access.
 
+import {appNames, kMatch, matcher} from './names.js';
+
 export const kMaxApps = 16;      // in the overview
 const kMaxLines = 26;            // in the overview
 export const kMaxNeighbors = 9;  // in each column next to the selected app
@@ -175,12 +177,21 @@ export function around(graph, chosen) {
   return {...arrange(boxes, lines), keys: new Set(boxes.map(({key}) => key)), hidden};
 }
 
-/** Returns the best match for `text`: an exact name, else a prefix, else a substring. */
-export function findApp(graph, text) {
-  const wanted = text.trim().toLowerCase();
-  if (wanted === '') return undefined;
-  const all = [...graph.names.keys()].sort();
-  return all.find((key) => [key, graph.names.get(key)].some((name) => name.toLowerCase() === wanted)) ??
-      all.find((key) => key.toLowerCase().startsWith(wanted)) ??
-      all.find((key) => graph.names.get(key).toLowerCase().includes(wanted));
+/** Returns the key of the service that matches `text` best, if its kMatch is at least `minimum`. */
+export function findApp(graph, text, minimum = kMatch.part) {
+  if (text.trim() === '') return undefined;
+  const match = matcher(text), linksTo = Map.groupBy(graph.links, ({to}) => to);
+  const vipsOf = (key) => (linksTo.get(key) ?? [])
+                              .flatMap(({vias}) => [...vias])
+                              .flatMap((via) => [via, via.replace(/\/\w+$/, ''), via.replace(/:\d+\/\w+$/, '')]);
+  const ranked =
+      [...graph.names].map(([key, id]) => ({key, rank: match([...appNames({id, name: key}), ...vipsOf(key)])}));
+  return ranked.filter(({rank}) => rank >= minimum).sort((a, b) => b.rank - a.rank || (a.key < b.key ? -1 : 1))[0]?.key;
+}
+
+/** Returns the rate of the connections that reach a service (`side` is "to") or leave it ("from"). */
+export function totalRate(graph, key, side) {
+  // Policy verdicts count packets. A denied one does not arrive, and an audited one may also be a VIP connection.
+  const isCounted = (link) => link[side] === key && link.kind !== 'denied' && link.kind !== 'audited';
+  return graph.links.filter(isCounted).reduce((sum, link) => sum + link.perSecond, 0);
 }

@@ -13,11 +13,16 @@ export function make(tag, attributes = {}, ...children) {
 }
 
 /** Returns the text as nodes that let a long identifier wrap after its punctuation instead of within a word. */
-export const wrappable = (text) => String(text).split(/(?<=[._-])(?=.{4})/).flatMap((part) => [part, make('wbr')]);
+export const wrappable = (text) => String(text).split(/(?<=[._-]|.\/)(?=.{4})/).flatMap((part) => [part, make('wbr')]);
 
 /** Returns the text as nodes, with a <code> element for each part in backticks. */
 export const withCode = (text) =>
     String(text).split(/`([^`]+)`/).map((part, i) => (i % 2 ? make('code', {}, part) : part));
+
+export function setTextWithCode(element, text) {
+  if (element.dataset.text !== text) element.replaceChildren(...withCode(text));
+  element.dataset.text = text;
+}
 
 export function setWrappableText(element, text) {
   if (element.textContent !== text) element.replaceChildren(...wrappable(text));
@@ -50,11 +55,9 @@ function place(parent, rows, end) {
 /** Keeps one child element per key, in the given order. It never moves the focused row, which would lose the focus. */
 export class List {
   #rows = new Map();
-  /** `heading` receives the focus when the focused row is removed. */
-  constructor(parent, create, heading = null) {
+  constructor(parent, create) {
     this.parent = parent;
     this.create = create;
-    this.heading = heading;
   }
 
   show(items, keyOf) {
@@ -66,10 +69,7 @@ export class List {
       next.set(key, row);
       row.update(item);
     }
-    for (const {element} of this.#rows.values()) {
-      if (element.contains(document.activeElement)) this.heading?.focus({preventScroll: true});
-      element.remove();
-    }
+    for (const {element} of this.#rows.values()) element.remove();
     this.#rows = next;
     const rows = [...next.values()];
     const kept = rows.findIndex(({element}) => element.contains(document.activeElement));

@@ -1,6 +1,7 @@
 // The ingress section. Loaded only on an edge node.
 
-import {byId, kPage, List, make, more, setText, setAttr} from './dom.js';
+import {daemonTime} from './api.js';
+import {byId, kPage, List, make, more, setText, setAttr, withCode} from './dom.js';
 import {count, duration, levelOf, words} from './model.js';
 import {linkTo} from './place.js';
 
@@ -8,14 +9,18 @@ const kExpiryWarning = 14 * 86_400;  // s; the daemon warns at the same threshol
 
 /** "2 of 3: host down (last resort)" */
 function instancesOf({usable, instances = [], status}) {
+  // The count would mislead if the route fails although its instances work.
+  if (status.state === 'failed' && usable > 0) return `Not served: ${status.cause}`;
   const isLastResort = instances.some((instance) => instance.last_resort);
-  return `${count(usable)} of ${count(instances.length)}${status.state === 'ok' ? '' : `: ${words(status.reason)}`}${
+  return `${count(usable)} of ${count(instances.length)}${
+      status.state === 'ok' ? '' : `: ${status.reason === 'edge' ? status.cause : words(status.reason)}`}${
       isLastResort ? ' (last resort)' : ''}`;
 }
 
 /** Sorts failed routes first, then degraded routes, then by address. */
 function rowsOf(edge) {
   const rank = ({level}) => ['bad', 'warn', 'good', 'quiet'].indexOf(level);
+  const counted = (number) => (edge.haproxy?.answers === false ? NaN : number);
   return (edge.apps ?? [])
       .map((app) => ({
              key: `${app.app} ${app.port}`,
@@ -23,9 +28,9 @@ function rowsOf(edge) {
              app: String(app.app),
              instances: instancesOf(app),
              level: levelOf(app.status.state),
-             requests: app.sessions,
+             requests: counted(app.sessions),
              // HAProxy responds to a connect error with status 503, unless the route is for TCP.
-             errors: Math.max(app.responses?.['5xx'] ?? 0, app.connect_errors ?? 0),
+             errors: counted(Math.max(app.responses?.['5xx'] ?? 0, app.connect_errors ?? 0)),
              hasErrors: app.status.reason === 'route_errors',
            }))
       .sort((a, b) => rank(a) - rank(b) || (a.addresses < b.addresses ? -1 : 1));
@@ -53,7 +58,7 @@ function expiringSoon(edge, now) {
       .sort((a, b) => a.left - b.left);
 }
 
-const apps = new List(byId('edge-rows'), appRow, byId('edge'));
+const apps = new List(byId('edge-rows'), appRow);
 const certificates = new List(byId('edge-certificates'), () => {
   const element = make('li');
   return {
@@ -64,7 +69,7 @@ const certificates = new List(byId('edge-certificates'), () => {
             left > 0 ? `expires on ${ends} (in ${duration(left)})` : `expired on ${ends}`}`)
   };
 });
-const problems = new List(byId('edge-problems'), (text) => ({element: make('li', {}, text), update() {}}));
+const problems = new List(byId('edge-problems'), (text) => ({element: make('li', {}, ...withCode(text)), update() {}}));
 
 /** Returns one line for each route conflict, and for each label, port or file that the edge node ignores. */
 function problemTexts(edge) {
@@ -90,7 +95,7 @@ export function showEdge(edge) {
   const rows = rowsOf(edge);
   apps.show(rows.slice(0, limit), (row) => row.key);
   problems.show(problemTexts(edge), (text) => text);
-  certificates.show(expiringSoon(edge, Date.now() / 1000), (one) => one.file);
+  certificates.show(expiringSoon(edge, daemonTime()), (one) => one.file);
   setText(byId('edge-count'), count(rows.length));
   byId('edge-scroll').hidden = rows.length === 0;
   byId('edge-empty').hidden = rows.length > 0;

@@ -1,7 +1,7 @@
 // The failed and degraded apps, at the top of the page: each with its cause, its age and its affected clients.
 
-import {byId, List, make, setAttr, setText, wrappable} from './dom.js';
-import {count, duration, levelOf, withHostNames} from './model.js';
+import {byId, List, make, setAttr, setText, setTextWithCode, wrappable} from './dom.js';
+import {count, duration, levelOf, someOf, withHostNames} from './model.js';
 import {linkTo} from './place.js';
 
 const kMaxFailing = 5;  // the list of apps has the others
@@ -10,11 +10,10 @@ const kMaxCallers = 4;
 /** "Affects /shop, /cart. 120 refused." Refusals have no total, because successful connections are not counted. */
 function impactOf({callers = [], facts = [], failed_attempts: failed, total_attempts: total}) {
   if (callers.length === 0) return '';
-  const others = callers.length > kMaxCallers ? ` and ${count(callers.length - kMaxCallers)} more` : '';
   const refused = facts.reduce((sum, fact) => sum + (fact.kind === 'refused' ? fact.failed : 0), 0);
   const refusals = refused > 0 ? ` ${count(refused)} refused.` : '';
   const requests = failed > refused ? ` ${count(failed - refused)} of ${count(total - refused)} requests failed.` : '';
-  return `Affects ${callers.slice(0, kMaxCallers).join(', ')}${others}.${refusals}${requests}`;
+  return `Affects ${someOf(callers, kMaxCallers)}.${refusals}${requests}`;
 }
 
 const rows = new List(byId('failing-apps'), ({id}) => {
@@ -30,11 +29,11 @@ const rows = new List(byId('failing-apps'), ({id}) => {
       setText(state, String(health.status.state));
       setText(
           since, ` for ${duration(health.since_seconds)}, ${count(health.usable)} of ${count(health.wanted)} usable`);
-      setText(cause, withHostNames(health.status.cause, nodes));
+      setTextWithCode(cause, withHostNames(health.status.cause, nodes));
       setText(impact, withHostNames(impactOf(health), nodes));
     },
   };
-}, byId('health-title'));
+});
 
 /** `failing` is from /v1/status. `apps` is from /v1/apps?nodes=all, which adds the clients on other nodes. */
 export function showFailingApps(failing, apps, nodes, nodeFault) {

@@ -1,19 +1,9 @@
 // Derives the displayed data from the daemon's responses. No DOM access; tests/page runs it in Node.js.
 
 import {backendsOf} from './feed.js';
+import {appNames, kMatch, matcher} from './names.js';
 import {hostOf} from './place.js';
 import {vipKey} from './rates.js';
-
-const kPoll = 2000;       // ms
-const kMaxPoll = 30_000;  // ms; older data would wrongly look live
-
-/**
- * Returns the delay in ms before the next poll, given that the last one took `took` ms. Polling uses at most a tenth of
- * the time, within the limits above.
- */
-export function pause(took, answered) {
-  return answered ? Math.min(kMaxPoll, Math.max(kPoll, 9 * took)) : kPoll;
-}
 
 /** 1234567 -> "1,234,567" */
 export function count(n) {
@@ -37,8 +27,24 @@ export function duration(seconds) {
   return `${Math.round(s / 86400)} d`;
 }
 
-/** Returns "host down" for the reason code `host_down`, as the CLI does. */
-export const words = (reason) => String(reason).replaceAll('_', ' ');
+/** The reason codes that name a component, and so explain nothing as words. */
+const kReasonTexts = new Map([
+  ['edge', 'ingress fault'], ['kernel', 'kernel rules missing'], ['state_old', 'stale state'],
+  ['gossip', 'replication fault'], ['cut_off', 'node partitioned'], ['self_test', 'self-test failed']
+]);
+/** Returns "host down" for the reason code `host_down`. */
+export const words = (reason) => kReasonTexts.get(reason) ?? String(reason).replaceAll('_', ' ');
+
+/** Lists the first few texts, and counts the others. */
+export function someOf(texts, limit = 10) {
+  return texts.slice(0, limit).join(', ') + (texts.length > limit ? ` and ${count(texts.length - limit)} more` : '');
+}
+
+/** Describes an entry of `unheard` in the response to a cluster-wide query. */
+export const unheardText = ({node, why}) => `No data from node ${node}, which ${why}.`;
+
+/** Shortens a name at its start, because the end distinguishes the apps of a group. */
+export const keepEnd = (text, length) => (text.length > length ? `…${text.slice(1 - length)}` : text);
 
 const kLevels = new Map([['failed', 'bad'], ['degraded', 'warn'], ['inactive', 'quiet']]);
 /** Returns the color of a diagnosis' state. */
@@ -108,110 +114,6 @@ export function withHostNames(text, nodes) {
   });
 }
 
-/** Adds the apps from /v1/apps?nodes=all that only other nodes' clients cannot reach to the summary in /v1/status. */
-export function withClusterFailures(summary, apps) {
-  if (!summary) return summary;
-  const failing = new Map(summary.failing.map((app) => [app.id, app]));
-  if (failing.size < summary.failed + summary.degraded) return summary;  // the list in the summary is truncated
-  const isWorse = ({health}, local) => !local ||
-      (health.status.state === 'failed' && health.status.reason !== local.health.status.reason &&
-       local.health.status.state !== 'failed');
-  for (const app of apps)
-    if (Number.isFinite(app.health.since_seconds) && isWorse(app, failing.get(app.id))) failing.set(app.id, app);
-  const withState = (state) => [...failing.values()].filter(({health}) => health.status.state === state);
-  const failed = withState('failed'), degraded = withState('degraded');
-  return {...summary, failed: failed.length, degraded: degraded.length, failing: [...failed, ...degraded]};
-}
-
-/** Returns "2 of 12 apps have failed, and 1 is degraded", or an empty string if no app fails. */
-export function failingAppsTitle({total = 0, failed = 0, degraded = 0} = {}) {
-  const verb = (number) => (number === 1 ? 'is' : 'are');
-  const share = (number) => `${count(number)} of ${count(total)} ${total === 1 ? 'app' : 'apps'}`;
-  if (failed === 0) return degraded === 0 ? '' : `${share(degraded)} ${verb(degraded)} degraded`;
-  const others = degraded === 0 ? '' : `, and ${count(degraded)} ${verb(degraded)} degraded`;
-  return `${share(failed)} ${failed === 1 ? 'has' : 'have'} failed${others}`;
-}
-
-/** The headlines of the problems that affect all apps on a node, or its knowledge of them. */
-const kNodeFaults = new Map([
-  ['address', 'This node has lost its address'],
-  ['cut_off', 'This node is partitioned from the cluster'],
-  ['kernel', 'Load balancing fails on this node'],
-  ['self_test', 'Test traffic fails on this node'],
-  ['dns', 'DNS fails on this node'],
-  ['cluster_conflict', 'This node is in contact with another cluster'],
-  ['gossip', 'This node cannot replicate the cluster state'],
-  ['state_old', 'This node receives no updates from Mesos'],
-  ['edge', 'The ingress fails on this node'],
-]);
-
-/** Returns the kind of the node's own fault, if any. An `edge` warning concerns only some apps. */
-function nodeFault(problems) {
-  const faults = problems.filter(({kind, level}) => kind !== 'edge' || level === 'bad');
-  return [...kNodeFaults.keys()].find((kind) => faults.some((problem) => problem.kind === kind));
-}
-
-const detail = (text, since = '') => ({text, since});
-
-/**
- * Returns the overall status and its reasons. `seen` is the age of the last response in seconds, or null if there was
- * none. Elapsed time goes in `since`, so that `text` stays constant.
- */
-export function health({status, nodes = null, answering, seen}) {
-  if (!answering) {
-    return {
-      level: 'bad',
-      mark: '!',
-      kind: 'unreachable',
-      title: 'Daemon unreachable',
-      details: [detail(
-          'The kernel continues to balance connections with the last rules it received.',
-          seen === null ? 'No response yet' : `Last response ${duration(seen)} ago`)]
-    };
-  }
-  // The daemon determines the problems.
-  const problems = Array.isArray(status.problems) ? status.problems : [];
-  const found = problems.map(({kind, text, since_seconds: seconds}) => {
-    const since = Number.isFinite(seconds) ? `for ${duration(seconds)}` : '';
-    return {kind: String(kind), text: String(text), since};
-  });
-  if (!status.ready) {
-    const reasons = (status.not_ready ?? []).map((reason) => detail(reason.charAt(0).toUpperCase() + reason.slice(1)));
-    return {
-      level: 'bad',
-      mark: '!',
-      kind: 'not_ready',
-      title: 'Not ready',
-      details: found.length > 0 ? found : reasons
-    };
-  }
-  const appsTitle = failingAppsTitle(status.apps);
-  if (found.length > 0 || appsTitle) {
-    const fault = nodeFault(problems);
-    const bad = status.apps?.failed > 0 || problems.some((problem) => problem.level === 'bad');
-    return {
-      level: bad ? 'bad' : 'warn',
-      mark: '!',
-      kind: bad ? 'unhealthy' : 'degraded',
-      nodeFault: fault,
-      title: kNodeFaults.get(fault) || appsTitle || (bad ? 'Unhealthy' : 'Degraded'),
-      details: found
-    };
-  }
-  const parts = [];
-  const from = status.observation ?? {};
-  const publisher = (nodes ?? []).find((node) => node.publisher && !node.self);
-  if (publisher)
-    parts.push(`Cluster state from publisher ${nodeState(publisher).address}`);
-  else
-    parts.push(from.master ? `Cluster state from Mesos master ${from.master}` : 'Cluster state is complete');
-  if (status.agent?.source === 'agent') parts.push(`local tasks from Mesos agent ${status.agent.agent}`);
-  if (status.lb?.driver && status.lb.driver !== 'off') parts.push(`driver ${status.lb.driver}`);
-  if (status.dns?.listen && status.dns.listen !== 'off')
-    parts.push(`DNS on ${[].concat(status.dns.listen).join(', ')}`);
-  return {level: 'good', mark: '✓', kind: 'healthy', title: 'Healthy', details: [detail(`${parts.join('; ')}.`)]};
-}
-
 /** Returns the figure for the self-test's results, or null if it has none. */
 export function selfTestFigure(status) {
   const tested = (status.self_test ?? []).filter((entry) => entry.result !== 'not_tested');
@@ -229,12 +131,6 @@ const kOrder = {
 };
 const byText = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
 
-const wordsOf = (filter) => filter.toLowerCase().split(/\s+/).filter(Boolean);
-const hasAll = (terms, parts) => {
-  const text = parts.join(' ').toLowerCase();
-  return terms.every((word) => text.includes(word));
-};
-
 /** Returns the names of a VIP's apps as in /v1/calls, where a static VIP is `db.external`. */
 export const callNames = (vip) =>
     (vip.apps ?? []).map((app) => (shortName(vip).startsWith(`${app}.external:`) ? `${app}.external` : app));
@@ -242,23 +138,33 @@ export const callNames = (vip) =>
 /** Returns `web.marathon:80/tcp`, which identifies a VIP in links and in `/v1/tasks?vip=`. */
 export const vipLabel = (vip) => `${shortName(vip)}/${vip.protocol}`;
 
-const isOn = (vip, node) =>
-    (vip.nodes ?? []).includes(node) || backendsOf(vip).some((b) => hostOf(b.endpoint) === node);
+const hostsOf = (vip) => [...vip.nodes ?? [], ...backendsOf(vip).map(({endpoint}) => hostOf(endpoint))];
+
+/** Returns the names that identify a VIP, without those of its apps and backends. */
+function vipNames(vip) {
+  const endpoints = [shortName(vip), ...String(vip.address).split(' ')];
+  return [vip.vip, ...endpoints.flatMap((endpoint) => [endpoint, `${endpoint}/${vip.protocol}`])];
+}
 
 /**
  * Filters and sorts VIPs: the one selected in `place` first, then by rate if requested, then unhealthy first, then by
- * name.
+ * name. `apps` is an AppRecords.
  */
-export function pickVips(vips, {filter, sort, rates, place = {}, idOf = String}) {
-  const terms = wordsOf(filter);
-  const isNamed = (vip) => place.vip !== undefined && vipLabel(vip) === place.vip;
-  const matches = (vip) => (!place.node || isOn(vip, place.node)) &&
-      (!place.app || (vip.apps ?? []).some((name) => name === place.app || idOf(name) === place.app)) && hasAll(terms, [
-                             vip.vip, vip.address, vip.protocol, ...(vip.apps ?? []), ...(vip.nodes ?? []),
-                             ...backendsOf(vip).map((b) => b.endpoint)
-                           ]);
-  const rows = vips.filter((vip) => isNamed(vip) || matches(vip))
-                   .map((vip) => ({vip, state: vipState(vip), rate: rates.of(vipKey(vip)), named: isNamed(vip)}));
+export function pickVips(vips, {filter, sort, rates, apps, nodes = [], place = {}}) {
+  const [byFilter, byVip, byApp] = [filter, place.vip ?? '', place.app ?? ''].map(matcher);
+  const hostNames = new Map(nodes.map((node) => [nodeHost(node), node.hostname]));
+  const namesOfApps =
+      (vip) => [...(vip.apps ?? []).map((name) => ({id: apps.idOf(name), name})), ...apps.ofVip(vipLabel(vip))].flatMap(
+          appNames);
+  const allNames = (vip) =>
+      [...vipNames(vip), ...namesOfApps(vip), ...hostsOf(vip).flatMap((host) => [host, hostNames.get(host)]),
+       ...backendsOf(vip).flatMap(({endpoint, source}) => [endpoint, source])];
+  const isNamed = (vip) => place.vip !== undefined && byVip(vipNames(vip)) === kMatch.exact;
+  const isListed = (vip) => (!place.node || hostsOf(vip).includes(place.node)) &&
+      (!place.app || byApp(namesOfApps(vip)) === kMatch.exact) &&
+      (filter === '' || byFilter(allNames(vip)) !== kMatch.none);
+  const rows = vips.map((vip) => ({vip, state: vipState(vip), rate: rates.of(vipKey(vip)), named: isNamed(vip)}))
+                   .filter(({vip, named}) => named || isListed(vip));
   return rows.sort(
       (a, b) => Number(b.named) - Number(a.named) || (sort === 'rate' ? (b.rate || 0) - (a.rate || 0) : 0) ||
           kOrder[a.state.state] - kOrder[b.state.state] || byText(a.vip.vip, b.vip.vip) ||
@@ -269,19 +175,25 @@ export function pickVips(vips, {filter, sort, rates, place = {}, idOf = String})
 export const nodeHost = (node) =>
     hostOf(/:\d+$/.test(node.agent ?? '') ? node.agent : (node.endpoints ?? [])[0] ?? node.id);
 
+const nodeNames = (node) =>
+    [nodeHost(node), node.id, node.hostname, node.agent,
+     ...(node.endpoints ?? []).flatMap((endpoint) => [endpoint, hostOf(endpoint)])];
+
+/** Returns the node that has exactly this name, address or ID. */
+export function findNode(nodes, name) {
+  const match = matcher(name);
+  return nodes.find((node) => match(nodeNames(node)) === kMatch.exact);
+}
+
 /** Filters and sorts nodes: the one selected in `place` first, then unhealthy first, then by role, then by address. */
 export function pickNodes(nodes, {filter = '', place = {}} = {}) {
   const number = (text) => text.replace(/\d+/g, (digits) => digits.padStart(5, '0'));
-  const terms = wordsOf(filter);
+  const match = matcher(filter);
   return nodes
       .map((node) => ({node, state: nodeState(node), named: place.node !== undefined && nodeHost(node) === place.node}))
       .filter(
-          ({node, state, named}) => named ||
-              hasAll(terms,
-                     [
-                       node.id, node.hostname, node.agent, node.version, state.text, node.status,
-                       ...(node.endpoints ?? [])
-                     ]))
+          ({node, state, named}) =>
+              named || match([...nodeNames(node), node.version, state.text, node.status]) !== kMatch.none)
       .sort(
           (a, b) => Number(b.named) - Number(a.named) || kOrder[a.state.state] - kOrder[b.state.state] ||
               roleRank(b.node) - roleRank(a.node) || byText(number(a.state.address), number(b.state.address)));

@@ -58,7 +58,7 @@ function nodeRow() {
   };
 }
 
-const nodes = new List(byId('networks-rows'), nodeRow, byId('networks'));
+const nodes = new List(byId('networks-rows'), nodeRow);
 let limit = kPage, last = {}, lastMembers = [];
 byId('networks-more').addEventListener('click', () => {
   limit += kPage;

@@ -1,8 +1,10 @@
 // The list of nodes. Each node links to its tasks.
 
-import {byId, kPage, List, make, more, setText, setAttr} from './dom.js';
+import {byId, kPage, List, make, more, setText, setAttr, setWrappableText} from './dom.js';
 import {count, nodeHost, expectedNodes, pickNodes} from './model.js';
 import {linkTo} from './place.js';
+import {TaskSearch} from './task_list.js';
+import {bindInput} from './view_state.js';
 
 function nodeRow() {
   const dot = make('span', {class: 'dot', role: 'img'}), address = make('a', {class: 'mono'}), note = make('small');
@@ -13,7 +15,7 @@ function nodeRow() {
       setAttr(dot, 'data-state', state.state);
       setAttr(dot, 'aria-label', String(node.status));
       setAttr(address, 'href', linkTo({node: nodeHost(node)}));
-      setText(address, state.name || state.address);
+      (state.name ? setWrappableText : setText)(address, state.name || state.address);
       setText(note, [state.name && state.address, state.text].filter(Boolean).join(', '));
       note.hidden = note.textContent === '';
       element.classList.toggle('named', named);
@@ -27,13 +29,14 @@ function nodeRow() {
 
 export class Nodes {
   #limit = kPage;
+  #taskSearch = new TaskSearch(byId('nodes-empty'));
   constructor() {
-    this.list = new List(byId('nodes-list'), nodeRow, byId('nodes'));
+    this.list = new List(byId('nodes-list'), nodeRow);
     byId('nodes-more').addEventListener('click', () => {
       this.#limit += kPage;
       this.show(this.nodes);
     });
-    byId('nodes-filter').addEventListener('input', () => {
+    bindInput(byId('nodes-filter'), 'nodes', () => {
       this.#limit = kPage;
       this.show(this.nodes);
     });
@@ -58,6 +61,7 @@ export class Nodes {
         !nodes ? 'Gossip is disabled. This daemon connects to Mesos directly and does not track other nodes.' :
             nodes.length > 0 ? 'No node matches the filter.' :
                                'No other nodes have been discovered.');
+    this.#taskSearch.find(rows.length === 0 ? byId('nodes-filter').value : '');
     more(byId('nodes-more'), rows.length - this.#limit);
   }
 }

@@ -1,165 +1,236 @@
-// The entry point. While the page is visible, it polls the daemon every two seconds (see pause()) and renders the
-// result.
+// The entry point. It declares the data that the page polls, and passes it to the sections.
 
-import {byId} from './dom.js';
+import './focus.js';
+
+import {daemonTime, get, isResponding, request} from './api.js';
+import {AppRecords, namesToRefresh} from './app_records.js';
+import {byId, setText} from './dom.js';
 import {showFailingApps} from './failing_apps.js';
 import {VipFeed} from './feed.js';
-import {health, mergeAddresses, pause, withClusterFailures} from './model.js';
+import {health, withClusterFailures} from './health.js';
+import {startLookup} from './lookup.js';
+import {findNode, mergeAddresses, nodeHost} from './model.js';
+import {appNames, kMatch, matcher} from './names.js';
 import {Nodes} from './nodes.js';
 import {isNarrowed, readPlace} from './place.js';
-import {problemLinks, runbookLink, withOutages} from './problems.js';
+import {ageText, freshnessOf, refresh, showAgeIn, startPolling, watch} from './polling.js';
+import {problemLinks, runbookLink, withNodeFault, withOutages} from './problems.js';
 import {Rates, totals, vipKey} from './rates.js';
 import {TaskList} from './task_list.js';
-import {showChanges, showFigures, showHealth, showLookup, showTop} from './view.js';
+import {showChanges, showFigures, showHealth, showTop} from './view.js';
+import {savedValues, saveValues} from './view_state.js';
 import {Vips} from './vips.js';
 
-const kTimeout = 15_000;   // ms per request
-const kTypingPause = 250;  // ms
-const kMaxRecords = 100;
+// The intervals of the expensive requests, in ms. A change in the cluster shortens most of them; see Source.
+const kTasksInterval = 10_000;
+const kEdgeInterval = 4000;  // each request queries HAProxy
+const kNetworksInterval = 4000;
+const kCallsInterval = 4000;  // each request queries all nodes
+const kAppsInterval = 20_000;
+const kQueryInterval = 10_000;  // the diagnosis of an app and the policy query all nodes
 
-const kTasksPause = 10_000;   // ms; the list is long and rarely changes
-const kEdgePause = 5000;      // ms; each request queries HAProxy
-const kNetworksPause = 5000;  // ms; rarely changes
-const kCallsPause = 4000;     // ms; each request queries all nodes
-const kAppsPause = 20_000;    // ms; the list is long and rarely changes
-const kQueryPause = 10_000;   // ms; the diagnosis of an app and the policy query all nodes
+const rates = new Rates(), feed = new VipFeed(), appRecords = new AppRecords();
+const vipsView = new Vips(rates, appRecords), nodesView = new Nodes(), taskList = new TaskList();
+const views = {};  // the modules that are loaded with their first data, by name
+let place = readPlace(location.hash);
 
-const rates = new Rates();
-const feed = new VipFeed();
-let appIds = new Map();  // by the names in /v1/vips, /v1/calls and /v1/policy
-const idOf = (name) => appIds.get(name) ?? name;
-const vipsView =
-    new Vips(rates, (label) => get(`/v1/diagnosis/vips?vip=${encodeURIComponent(label)}`).catch(() => null), idOf);
-const nodesView = new Nodes();
-const taskList = new TaskList();
-let lastAnswer = null;  // ms
-let latest = null;
-let place = {};
+/** Returns a loader for a Source, which also imports the module that shows the data. */
+const withView = (name, load = get) => async (path) => {
+  const [view, data] = await Promise.all([import(`./${name}.js`), load(path)]);
+  views[name] = view;
+  return data;
+};
 
-const absent = new Set();  // paths that returned 404; retried when the page becomes visible again
+// ---- The overview: these sources are rendered together, so that their sections agree ----
 
-/** Returns the JSON at `path`, or null for a 404. */
-async function get(path) {
-  const name = path.split('?')[0];
-  if (absent.has(name)) return null;
-  // no-cache makes the browser revalidate its copy, so an unchanged response is a 304.
-  const reply = await fetch(`.${path}`, {signal: AbortSignal.timeout(kTimeout), cache: 'no-cache'});
-  if (reply.status === 404) {
-    absent.add(name);
-    return null;
-  }
-  if (!reply.ok) throw new Error(`${path} returned HTTP ${reply.status}`);
-  return reply.json();
-}
+const overview = [];
+let hasNewData = false, isStarted = false;
 
-async function fetchState() {
-  const vipsRequest =
-      get(feed.path(vipsView.open())).catch((error) => error);  // 503 while the cluster is not known yet
-  const [status, vips, nodes, changes] =
-      await Promise.all([get('/v1/status'), vipsRequest, get('/v1/nodes'), get('/v1/changes')]);
-  const known = status.cluster?.complete !== false;
-  if (vips instanceof Error && known) throw vips;
-  lastAnswer = Date.now();
-  const alone = !Array.isArray(nodes?.nodes) || (nodes.nodes.length === 0 && status.gossip?.enabled === false);
-  latest = {
-    status: {...status, apps: withClusterFailures(status.apps, apps)},
-    vips: known && vips ? mergeAddresses(feed.take(vips)) : [],
-    more: feed.more,
-    nodes: alone ? null : nodes.nodes,
-    changes: changes?.changes ?? null
+function watchOverview(options) {
+  const show = () => {
+    hasNewData = true;
+    // The next tick renders without the slow responses.
+    if (overview.every(({pendingSince}) => pendingSince === null)) queueMicrotask(render);
   };
-  rates.take(lastAnswer / 1000, totals(latest.vips));
+  overview.push(watch({...options, show}));
+  return overview.at(-1);
 }
 
-let tasksFetchedAt = 0;  // ms
-async function refreshTasks() {
-  const path = taskList.path();
-  if (path === null || Date.now() - tasksFetchedAt < kTasksPause) return;
-  tasksFetchedAt = Date.now();
-  const tasks = await get(path).catch(() => null);
-  if (tasks && path === taskList.path()) taskList.show(tasks);
-}
+const status = watchOverview({path: () => '/v1/status'});
+const hasState = () => status.data !== null && status.data.cluster?.complete !== false;
+const nodes = watchOverview({path: () => '/v1/nodes'});
+const changes = watchOverview({path: () => '/v1/changes'});
+const clusterRevision = () => `${changes.data?.changes[0]?.id} ${status.data?.cluster?.tasks}`;
 
-let apps = [], appsFetchedAt = 0;  // ms
-let failingIds = '';               // at that time
-async function refreshApps() {
-  if (latest.status.cluster?.complete === false) return;
-  const ids = (latest.status.apps?.failing ?? []).map(({id}) => id).join();
-  if (ids !== failingIds || Date.now() - appsFetchedAt >= (ids === '' ? kAppsPause : kQueryPause)) {
-    appsFetchedAt = Date.now();
-    failingIds = ids;
-    apps = await get('/v1/apps?nodes=all').catch(() => null) ?? apps;
-    appIds = new Map();
-    for (const {id, name} of apps) appIds.set(name, appIds.has(name) && appIds.get(name) !== id ? name : id);
+const vips = watchOverview({
+  path: () => (status.data === null || hasState() ? '/v1/vips' : null),
+  async load() {
+    const all = mergeAddresses(feed.take(await get(feed.path(vipsView.open()))));
+    rates.take(Date.now() / 1000, totals(all));
+    if (feed.more > 0) vips.expire();
+    return all;
   }
-  if (apps.length > 0 || !byId('apps-section').hidden) (await import('./apps.js')).showApps(apps, latest.status);
+});
+
+const failingIds = () => (status.data?.apps?.failing ?? []).map(({id}) => id).join();
+const allApps = watchOverview({
+  path: () => (hasState() ? '/v1/apps?nodes=all' : null),
+  interval: () => (currentStatus()?.apps?.failing.length > 0 ? kQueryInterval : kAppsInterval),
+  revision: () => `${status.data.apps?.total} ${failingIds()}`,
+  load: withView(
+      'apps',
+      async (path) => {
+        const rows = await get(path) ?? [];
+        appRecords.replaceAll(rows);
+        return rows;
+      })
+});
+
+function selectedApps() {
+  const match = matcher(place.app ?? '');
+  return place.app ? appRecords.rows.filter((row) => match(appNames(row)) === kMatch.exact) : [];
 }
 
-/** Returns the app's diagnosis, for which the daemon tests the app's ports, or a message. */
-async function fetchApp(app) {
-  const reply = await fetch(
-      `./v1/diagnosis/app?app=${encodeURIComponent(app)}&probe=true`, {signal: AbortSignal.timeout(kTimeout)});
-  return reply.ok ? reply.json() : reply.text();
+/** Its data is true if the request has covered all apps on the screen. */
+const visibleApps = watchOverview({
+  path: () => (allApps.data?.length > 0 ? '/v1/apps?name=' : null),
+  async load(path) {
+    const wanted = [...selectedApps().map(({name}) => name), ...views.apps.visibleNames()];
+    const names = namesToRefresh(wanted);
+    if (names.length > 0) appRecords.replaceNamed(names, await get(path + names.map(encodeURIComponent).join()) ?? []);
+    return names.length === new Set(wanted).size;
+  }
+});
+
+/** Adds the failures that only other nodes' clients see. */
+const currentStatus = () =>
+    status.data && {...status.data, apps: withClusterFailures(status.data.apps, allApps.data ?? [])};
+
+/** Returns null if gossip is disabled. */
+function members() {
+  const list = nodes.data?.nodes;
+  return !Array.isArray(list) || (list.length === 0 && status.data?.gossip?.enabled === false) ? null : list;
 }
 
-let appFetchedAt = 0;  // ms
-async function refreshApp() {
-  const {app} = place;
-  if (byId('app-section').hidden || Date.now() - appFetchedAt < kQueryPause) return;
-  appFetchedAt = Date.now();
-  const [view, found] = await Promise.all([import('./apps.js'), fetchApp(app)]).catch(() => []);
-  if (view && app === place.app) view.showApp(found);
+/** Returns the place with the node's address, because a link may have another of its names. */
+function resolvedPlace() {
+  const node = place.node && findNode(members() ?? [], place.node);
+  return node ? {...place, node: nodeHost(node)} : place;
 }
 
-function selectApp() {
-  byId('app-section').hidden = !place.app || isNarrowed(place);
-  byId('app-name').textContent = place.app ?? '';
-  byId('app-empty').textContent = 'Loading the diagnosis…';
-  byId('app-parts').hidden = true;
-  byId('app-parts').replaceChildren();
-  if (!byId('app-section').hidden) byId('app').focus();
-  appFetchedAt = 0;
-  refreshApp();
+let latest = {status: null, nodes: null, vips: []};
+
+function showSections() {
+  const current = currentStatus(), {more} = feed;
+  const rows = withOutages(vips.data ?? [], current, appRecords.rows, vips.data !== null && more === 0);
+  latest = {status: current, nodes: members(), vips: rows};
+  showTop(latest);
+  showFigures({...latest, more, perSecond: rates.sum((vips.data ?? []).map(vipKey))});
+  views.apps?.showApps(hasState() ? appRecords.rows : [], current);
+  const loadState = !hasState() ? 'no_state' : vips.data === null || more > 0 ? 'loading' : 'complete';
+  vipsView.show({vips: withNodeFault(rows, current), loadState, more, nodes: latest.nodes, place: resolvedPlace()});
+  nodesView.show(latest.nodes, resolvedPlace());
+  showChanges(changes.data?.changes ?? null, daemonTime());
+  for (const name of ['edge', 'networks', 'policy'])
+    byId(`${name}-section`).hidden = byId(`${name}-place`).hidden = current[name] !== true;
 }
 
-let policyFetchedAt = 0;  // ms
-async function refreshPolicy() {
-  const isOn = latest.status.policy === true;
-  byId('policy-section').hidden = byId('policy-place').hidden = !isOn;
-  if (!isOn || Date.now() - policyFetchedAt < kQueryPause) return;
-  policyFetchedAt = Date.now();
-  const [view, policy] = await Promise.all([import('./policy.js'), get('/v1/policy')]).catch(() => []);
-  if (policy) view.showPolicy(policy, idOf);
+function showHeadline(statusAge, isReachable) {
+  const isCurrent = statusAge.state !== 'stale';
+  const summary = health({...latest, isReachable, isCurrent, age: statusAge.age});
+  for (const detail of summary.details) {
+    if (detail.kind !== undefined)
+      detail.links = problemLinks(detail, latest);
+    else if (summary.kind === 'not_ready' || summary.kind === 'waiting')
+      detail.links = [runbookLink()];
+  }
+  showHealth(summary);
+  showFailingApps(
+      isCurrent ? latest.status.apps?.failing ?? [] : [], allApps.data ?? [], latest.nodes, summary.nodeFault);
 }
 
-let edgeFetchedAt = 0;  // ms
-async function refreshEdge() {
-  const isEdge = latest.status.edge === true;
-  byId('edge-section').hidden = byId('edge-place').hidden = !isEdge;
-  if (!isEdge || Date.now() - edgeFetchedAt < kEdgePause) return;
-  edgeFetchedAt = Date.now();
-  const [view, edge] = await Promise.all([import('./edge.js'), get('/v1/edge')]).catch(() => []);
-  if (edge) view.showEdge(edge);
+let shownState = null;
+function render() {
+  const statusAge = freshnessOf(status), isReachable = isResponding(Date.now()) && !status.hasFailed;
+  const isLoading = (source) => source.isNeeded && freshnessOf(source).state === 'loading';
+  isStarted ||= statusAge.state !== 'loading' && ![vips, nodes, changes].some(isLoading);
+  if (!isStarted) return;
+  const hasChanged = hasNewData || statusAge.state === 'stale' || shownState === 'stale';
+  if (hasNewData && status.data !== null) showSections();
+  if (hasChanged) showHeadline(statusAge, isReachable);
+  [hasNewData, shownState] = [false, statusAge.state];
+  setText(byId('fresh'), isReachable ? ageText(statusAge) || 'live' : 'disconnected');
+  byId('figures').dataset.freshness = statusAge.state;
+  refresh();  // other sources depend on the overview
 }
 
-let networksFetchedAt = 0;  // ms
-async function refreshNetworks() {
-  const some = latest.status.networks === true;
-  byId('networks-section').hidden = byId('networks-place').hidden = !some;
-  if (!some || Date.now() - networksFetchedAt < kNetworksPause) return;
-  networksFetchedAt = Date.now();
-  const [view, networks] = await Promise.all([import('./networks.js'), get('/v1/networks')]).catch(() => []);
-  if (networks) view.showNetworks(networks, latest.nodes ?? []);
+showAgeIn(byId('vips'), () => vips);
+showAgeIn(byId('nodes'), () => nodes);
+showAgeIn(byId('changes'), () => changes);
+showAgeIn(byId('apps'), () => (visibleApps.data && freshnessOf(allApps).state !== 'stale' ? visibleApps : allApps));
+
+// ---- The sections that have their own source ----
+
+/** `heading` is the ID of the section's heading. */
+function watchSection(heading, options) {
+  const source = watch(options);
+  showAgeIn(byId(heading), () => source);
+  return source;
 }
 
-let callsFetchedAt = 0;  // ms
-async function refreshCalls() {
-  if (byId('calls-inside').hidden || !latest || latest.status.cluster?.complete === false ||
-      Date.now() - callsFetchedAt < kCallsPause)
-    return;
-  callsFetchedAt = Date.now();
-  const [view, calls] = await Promise.all([import('./calls.js'), get('/v1/calls')]).catch(() => []);
-  if (calls) view.showCalls(calls, latest, place.calls, idOf);
+watchSection('tasks', {
+  path: () => (isStarted ? taskList.path(resolvedPlace()) : null),
+  interval: kTasksInterval,
+  revision: clusterRevision,
+  show: (tasks) => taskList.show(tasks)
+});
+
+const hasAppView = () => Boolean(place.app) && !isNarrowed(place);
+watchSection('app', {
+  path: () => (hasAppView() ? `/v1/diagnosis/app?app=${encodeURIComponent(place.app)}&probe=true` : null),
+  interval: kQueryInterval,
+  revision: () =>
+      selectedApps().map(({tasks, health}) => [tasks, health.usable, health.wanted, health.status.reason]).join(),
+  // The daemon explains an unknown app in plain text.
+  load: withView('apps', (path) => request(path).then((reply) => (reply.ok ? reply.json() : reply.text()))),
+  show: (app) => views.apps?.showApp(app)
+});
+
+watchSection('edge', {
+  path: () => (status.data?.edge === true ? '/v1/edge' : null),
+  interval: kEdgeInterval,
+  revision: clusterRevision,
+  load: withView('edge'),
+  show: (edge) => edge && views.edge.showEdge(edge)
+});
+
+watchSection('networks', {
+  path: () => (isStarted && status.data?.networks === true ? '/v1/networks' : null),
+  interval: kNetworksInterval,
+  load: withView('networks'),
+  show: (networks) => networks && views.networks.showNetworks(networks, members() ?? [])
+});
+
+/** The next two sections show app IDs. */
+const knowsApps = () => hasState() && (allApps.data !== null || allApps.hasFailed);
+
+watchSection('policy', {
+  path: () => (knowsApps() && status.data.policy === true ? '/v1/policy' : null),
+  interval: kQueryInterval,
+  revision: () => (members() ?? []).map((node) => node.status).join(),
+  load: withView('policy'),
+  show: (policy) => policy && views.policy.showPolicy(policy, appRecords.idOf)
+});
+
+const calls = watchSection('calls', {
+  path: () => (isStarted && knowsApps() && !byId('calls-inside').hidden ? '/v1/calls' : null),
+  interval: kCallsInterval,
+  load: withView('calls'),
+  show: showCalls
+});
+
+function showCalls() {
+  if (calls.data) views.calls.showCalls(calls.data, latest, place.calls, appRecords.idOf);
 }
 
 /** While the service map is hidden, the page does not make the nodes count their connections. */
@@ -167,109 +238,46 @@ function openCalls(open) {
   byId('calls-inside').hidden = !open;
   byId('calls-open').setAttribute('aria-expanded', String(open));
   byId('calls-open').textContent = open ? 'Hide' : 'Show';
-  callsFetchedAt = 0;
-  refreshCalls();
+  saveValues('map', open ? [] : ['hidden']);
+  refresh();
 }
 byId('calls-open').addEventListener('click', () => openCalls(byId('calls-inside').hidden));
 byId('calls-place').addEventListener('click', () => openCalls(true));
 
+// ---- Navigation ----
+
 function applyFragment() {
+  const formerApp = hasAppView() && place.app;
   place = readPlace(location.hash);
-  vipsView.go(place);
-  if (latest) nodesView.show(latest.nodes, place);
+  byId('app-section').hidden = !hasAppView();
+  if (place.app !== formerApp) setText(byId('app-name'), place.app ?? '');
+  if (hasAppView()) byId('app').focus();
   taskList.go(place);
-  selectApp();
-  if (place.calls || !byId('calls-inside').hidden) openCalls(true);
-  if (place.calls) byId('calls').scrollIntoView({block: 'nearest'});
-  tasksFetchedAt = 0;
-  refreshTasks();
+  vipsView.follow(place.vip);
+  if (place.calls) openCalls(true);
+  hasNewData = true;
+  render();
+  showCalls();
+  if (place.calls && !byId('calls-inside').contains(document.activeElement)) goTo(byId('calls'));
 }
 window.addEventListener('hashchange', applyFragment);
 
-function show(answering) {
-  document.body.classList.toggle('stale', !answering);
-  const seen = lastAnswer === null ? null : (Date.now() - lastAnswer) / 1000;
-  const summary = health({...latest, answering, seen});
-  const vips = answering ? withOutages(latest.vips, latest.status, apps, latest.more === 0) : [];
-  for (const detail of summary.details) {
-    if (detail.kind !== undefined)
-      detail.links = problemLinks(detail, {...latest, vips});
-    else if (summary.kind === 'not_ready')
-      detail.links = [runbookLink()];
-  }
-  showHealth(summary);
-  showFailingApps(answering ? latest.status.apps?.failing ?? [] : [], apps, latest?.nodes, summary.nodeFault);
-  byId('fresh').textContent = answering ? 'live' : 'disconnected';
-  if (!answering) return;
-  showTop(latest);
-  const perSecond = rates.sum(latest.vips.map(vipKey));
-  showFigures({...latest, vips, perSecond});
-  vipsView.show(vips, latest.status.cluster?.complete !== false, latest.more);
-  nodesView.show(latest.nodes, place);
-  refreshTasks();
-  refreshApp();
-  refreshEdge();
-  refreshNetworks();
-  refreshApps().catch(() => {}).then(() => Promise.all([refreshCalls(), refreshPolicy()]));  // these two show app IDs
-  showChanges(latest.changes);
+function goTo(target) {
+  target.focus({preventScroll: true});
+  target.scrollIntoView();
 }
 
-let timer = null;
-async function poll() {
-  clearTimeout(timer);
-  const began = Date.now(), isFirst = lastAnswer === null || feed.more > 0;
-  let answering = true;
-  try {
-    await fetchState();
-  } catch {
-    answering = false;
-    absent.clear();
-  }
-  show(answering);
-  const wait = answering && feed.more > 0 ?
-      0 :
-      pause(isFirst ? 0 : Date.now() - began, answering);  // do not back off for the initial full list
-  timer = document.hidden ? null : setTimeout(poll, wait);
-}
-document.addEventListener('visibilitychange', () => {
-  if (document.hidden || timer !== null) return;
-  absent.clear();
-  poll();
+document.addEventListener('click', ({target}) => {
+  // A link to the current selection causes no hashchange.
+  if (location.hash.includes('=') && target.closest('a')?.href === location.href) setTimeout(applyFragment);
 });
 
-let latestLookup = 0;
-async function lookup() {
-  const name = byId('lookup-name').value.trim();
-  const lookupId = ++latestLookup;
-  if (name === '') return showLookup([], 'Enter a full or partial DNS name.');
-  let answer;
-  try {
-    answer = await get(`/v1/records?contains=${encodeURIComponent(name)}&limit=${kMaxRecords}`);
-  } catch {
-    answer = null;
-  }
-  if (lookupId !== latestLookup) return;  // superseded by newer input
-  if (answer === null) return showLookup([], 'Lookup failed: the daemon did not return a result. Try again.');
-  const exact = name.toLowerCase().replace(/\.$/, '');
-  const isExact = (record) => record.name.replace(/\.$/, '') === exact;
-  const found = [...answer.records].sort((a, b) => Number(isExact(b)) - Number(isExact(a)));
-  const more =
-      answer.more ? ` Only the first ${kMaxRecords} are shown. Enter more of the name to narrow the search.` : '';
-  showLookup(
-      found,
-      found.length > 0 ?
-          `${found.length} ${found.length === 1 ? 'record' : 'records'}.${more}` :
-          'No matching records in the cluster zones. Queries for other zones are forwarded to the upstream servers.');
-}
-let typing = null;
-byId('lookup-name').addEventListener('input', () => {
-  clearTimeout(typing);
-  typing = setTimeout(lookup, kTypingPause);
-});
-byId('lookup-form').addEventListener('submit', (event) => {
+// Navigation links scroll without changing the fragment, which holds the selection.
+byId('places').addEventListener('click', (event) => {
+  const target = event.target.closest('a')?.hash && byId(event.target.closest('a').hash.slice(1));
+  if (!target) return;
   event.preventDefault();
-  clearTimeout(typing);
-  lookup();
+  goTo(target);
 });
 
 document.addEventListener('keydown', (event) => {
@@ -278,14 +286,7 @@ document.addEventListener('keydown', (event) => {
   byId('vips-filter').focus();
 });
 
-// Navigation links scroll without changing the fragment, which holds the selection.
-byId('places').addEventListener('click', (event) => {
-  const target = event.target.closest('a')?.hash && byId(event.target.closest('a').hash.slice(1));
-  if (!target) return;
-  event.preventDefault();
-  target.focus();
-  target.scrollIntoView();
-});
-
+startLookup(() => status.data?.dns?.serial);
+if (savedValues('map').includes('hidden')) openCalls(false);
+startPolling(render);
 if (location.hash !== '') applyFragment();
-poll();

@@ -1,7 +1,7 @@
 // Links from a problem in /v1/status to the VIPs or nodes that it affects, and to its runbook section. Also marks
 // the VIPs that have an outage.
 
-import {nodeHost, shortName, vipLabel} from './model.js';
+import {levelOf, nodeHost, shortName, vipLabel} from './model.js';
 import {hostOf, linkTo} from './place.js';
 
 const kOverviewSection = 'what-muster-status-says-first';  // The table of all problem kinds.
@@ -121,6 +121,29 @@ export function withOutages(vips, status, apps, isComplete) {
     rows.push({vip: name, address: name, protocol, apps: [app.name], ...outage(app)});
   }
   return rows;
+}
+
+/** The problems that the daemon's diagnosis adds to every VIP and app, with the resulting state. */
+const kStateProblems = new Map(Object.entries(
+    {kernel: 'failed', cluster_conflict: 'degraded', cut_off: 'degraded', gossip: 'degraded', state_old: 'degraded'}));
+
+/** Returns {state, reason} if a problem of this node makes all its VIPs unusable or unreliable. */
+export function nodeVerdict({problems, self_test: tests = []}) {
+  const kinds = Array.isArray(problems) ? problems.map(({kind}) => kind) : [];
+  if (kinds.includes('self_test') && tests.some(({path, result}) => path === 'host_vip' && result === 'failed'))
+    return {state: 'failed', reason: 'self_test'};
+  const reason = [...kStateProblems.keys()].find((kind) => kinds.includes(kind));
+  return reason && {state: kStateProblems.get(reason), reason};
+}
+
+/** Gives the healthy VIPs the state that their diagnosis has while the node has a problem. */
+export function withNodeFault(vips, status) {
+  const verdict = nodeVerdict(status);
+  if (!verdict) return vips;
+  return vips.map((vip) => {
+    const total = vip.backend?.length ?? 0;
+    return levelOf(vip.state) === 'good' ? {...vip, ...verdict, usable: total, total} : vip;
+  });
 }
 
 function mentionedNodes(problem, nodes) {

@@ -1,7 +1,6 @@
-// Renders the header, overall status, figures, recent changes and DNS lookup.
+// Renders the header, overall status, figures and recent changes.
 
-import {byId, List, make, setText, setAttr, withCode} from './dom.js';
-import {backendsOf} from './feed.js';
+import {byId, List, make, setText, setAttr, setTextWithCode, withCode} from './dom.js';
 import {count, duration, expectedNodes, nodeState, rate, stateAge, selfTestFigure} from './model.js';
 
 /** Updates the links in place, so that a focused link keeps the focus across polls. */
@@ -26,8 +25,7 @@ export function showHealth({level, kind, mark, title, details}) {
     list.append(make('li', {}, make('span'), make('small'), make('span', {class: 'links'})));
   details.forEach(({text, since, links = []}, i) => {
     const [what, when, linkList] = list.children[i].children;
-    if (what.dataset.text !== text) what.replaceChildren(...withCode(text));
-    what.dataset.text = text;
+    setTextWithCode(what, text);
     setText(when, since && ` ${since}`);
     showLinks(linkList, links);
   });
@@ -57,14 +55,16 @@ const figures = new List(byId('figures'), () => {
 
 /** `more` is the number of VIPs that have not been fetched yet. */
 export function showFigures({status, vips, more, nodes, perSecond}) {
-  const backends = more > 0 ? status.lb?.backends : vips.reduce((sum, vip) => sum + backendsOf(vip).length, 0);
+  // As in the rows, a task counts once for a dual-stack VIP.
+  const backends = vips.reduce((sum, vip) => sum + (vip.backend?.length ?? 0), 0);
   const rows = [
     {name: 'Connections', value: rate(perSecond), unit: Number.isFinite(perSecond) ? 'per second' : 'measuring…'},
     {
       name: 'VIPs',
       value: count(vips.length + more),
       unit: status.lb?.driver === 'off' ? 'load balancing is off' :
-                                          `${count(backends)} ${backends === 1 ? 'backend' : 'backends'}`
+          more > 0                      ? 'loading…' :
+                                          `${count(backends)} ${backends === 1 ? 'backend' : 'backends'                     }`
     },
     {
       name: 'Tasks',
@@ -94,7 +94,9 @@ const kChangeStates = {
   back: 'good',
   left: 'gone',
   draining: 'warn',
-  ejected: 'warn'
+  ejected: 'warn',
+  failed: 'bad',
+  recovered: 'good'
 };
 /** An outage outweighs the kind of a change, and the first health check is part of every start. */
 function changeState({what, text}) {
@@ -106,33 +108,18 @@ const changes = new List(byId('changes-list'), (change) => {
   return {
     element: make(
         'li', {}, when, make('span', {class: 'dot', 'data-state': changeState(change), 'aria-hidden': 'true'}),
-        make('span', {}, String(change.text).replace(kBidiMarks, '\ufffd'))),
+        make('span', {}, ...withCode(String(change.text).replace(kBidiMarks, '\ufffd')))),
     update({at, now}) {
       setText(when, `${duration(now - at)} ago`);
     },
   };
 });
 
-/** `list` is sorted newest first, or null if the daemon has no change log. */
-export function showChanges(list) {
+/** `list` is sorted newest first, or null if the daemon has no change log. `now` is the daemon's time. */
+export function showChanges(list, now) {
   byId('changes-section').hidden = list === null;
   if (list === null) return;
-  const now = Date.now() / 1000;
   // IDs start over when the daemon restarts.
   changes.show(list.map((change) => ({...change, now})), (change) => `${change.id} ${change.at}`);
   byId('changes-empty').hidden = list.length > 0;
-}
-
-/** Returns a cell in which a long name wraps after its dots. */
-function dotted(text) {
-  const parts = String(text).split(/(?<=\.)/);
-  return make('td', {class: 'mono'}, ...parts.flatMap((part) => [part, make('wbr')]));
-}
-
-export function showLookup(records, note) {
-  byId('lookup-scroll').hidden = records.length === 0;
-  byId('lookup-rows')
-      .replaceChildren(...records.map(
-          (record) => make('tr', {}, dotted(record.name), make('td', {}, String(record.type)), dotted(record.data))));
-  setText(byId('lookup-note'), note);
 }

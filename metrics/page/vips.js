@@ -1,18 +1,24 @@
 // The list of VIPs. An expanded VIP shows its backends and their tasks.
 
-import {byId, kPage, List, make, more, setEndpointText, setText, setAttr, setWrappableText} from './dom.js';
+import {get} from './api.js';
+import {byId, kPage, List, make, more, setEndpointText, setText, setAttr, setTextWithCode, setWrappableText} from './dom.js';
 import {backendsOf} from './feed.js';
-import {backendText, callNames, count, pickVips, rate, shortName, vipLabel} from './model.js';
+import {backendText, callNames, count, levelOf, pickVips, rate, shortName, vipLabel} from './model.js';
 import {linkTo} from './place.js';
+import {ageText, freshnessOf} from './polling.js';
 import {sparkline, vipKey} from './rates.js';
+import {Source} from './source.js';
+import {TaskSearch} from './task_list.js';
+import {bindInput, savedValues, saveValues} from './view_state.js';
 
-const kMaxBlocks = 12;        // backend markers per VIP
-const kReportPause = 10_000;  // ms between refreshes of an expanded VIP's diagnosis
+const kMaxBlocks = 12;           // backend markers per VIP
+const kMaxSavedOpen = 20;        // expanded VIPs in the URL
+const kReportInterval = 10_000;  // ms between refreshes of an expanded VIP's diagnosis
 const kSvg = 'http://www.w3.org/2000/svg';
 
-/** Explanations for an empty list. A missing VIP has a message that includes its label. */
+/** Explanations for an empty list. The messages about a selection include its name. */
 const kEmptyMessages = {
-  loading: 'Loading the remaining VIPs…',
+  loading: 'Loading VIPs…',
   no_match: 'No VIP matches the filter.',
   no_state: 'VIPs are not available yet: this node has not received the cluster state.',
   no_vips: 'No VIPs are defined. To create one, add a port label such as VIP_0: /web:80 to an app.',
@@ -25,13 +31,13 @@ function backendRow() {
   return {
     element: make('tr', {}, ...cells),
     update({backend, live, perSecond}) {
-      const {task} = backend;
+      const {source} = backend, task = source ? '' : backend.task;
       setText(cells[0], String(backend.endpoint || '–'));
       setAttr(cells[1], 'class', backend.reason === 'ok' ? '' : 'state-drain');
       setAttr(cells[1], 'data-kind', String(backend.reason));
       setText(cells[1], backendText(backend));
       setText(cells[2], String(backend.why));
-      setWrappableText(link, String(task || '–'));
+      setWrappableText(link, String(source || task || '–'));
       if (task)
         setAttr(link, 'href', linkTo({task}));
       else
@@ -45,12 +51,12 @@ function backendRow() {
   };
 }
 
-/**
- * Creates the details of an expanded VIP. `loadReports(label)` resolves to the daemon's report on each address, or
- * null.
- */
-function vipDetails(rates, loadReports) {
-  const verdict = make('p', {class: 'ending'}), command = make('code'), link = make('a', {}, 'Link to this VIP');
+const backendKey = ({backend}) => backend.endpoint || backend.source || backend.task;
+
+/** Creates the details of an expanded VIP, from the daemon's report on each of its addresses. */
+function vipDetails(rates) {
+  const verdict = make('p', {class: 'ending'}), age = make('p', {class: 'age'}), command = make('code'),
+        link = make('a', {}, 'Link to this VIP');
   const outside = make('p', {class: 'empty'});
   const callers = make('a', {}, 'Show in service map'), apps = make('span');
   const note =
@@ -67,9 +73,18 @@ function vipDetails(rates, loadReports) {
                   (text) => make('th', {scope: 'col', class: 'num'}, text)))),
       body);
   const list = new List(body, backendRow);
-  let reports = [], loadedFor = null, loadedAt = 0, current = null;
+  let current = null;
+  const source = new Source({
+    path: () => `/v1/diagnosis/vips?vip=${encodeURIComponent(vipLabel(current.vip))}`,
+    interval: kReportInterval,  // the reasons contain ages
+    revision: () => JSON.stringify([current.vip.backend, current.vip.state, current.vip.reason]),
+    load: get,
+    show: () => draw()
+  });
 
   const draw = () => {
+    const reports = source.data ?? [], found = freshnessOf(source);
+    setText(age, found.state === 'stale' ? `Backends: ${ageText(found)}` : '');
     const {vip} = current, latest = new Map(backendsOf(vip).map((backend) => [backend.endpoint, backend]));
     const rows =
         reports.flatMap(({backends}) => backends).map((backend) => ({
@@ -77,12 +92,12 @@ function vipDetails(rates, loadReports) {
                                                         live: latest.get(backend.endpoint),
                                                         perSecond: rates.of(`${vipKey(vip)} ${backend.endpoint}`)
                                                       }));
-    list.show(
-        [...new Map(rows.map((row) => [row.backend.endpoint || row.backend.task, row])).values()],
-        ({backend}) => backend.endpoint || backend.task);
+    list.show([...new Map(rows.map((row) => [backendKey(row), row])).values()], backendKey);
     table.hidden = rows.length === 0;
-    const status = reports.map((report) => report.status).find(({state}) => state !== 'ok') ?? vip.status;
-    setText(verdict, status ? `${status.state}: ${status.cause}. Next step: ${status.next_step}.` : '');
+    const faults = reports.map((report) => report.status).filter(({state}) => state !== 'ok');
+    const status = faults.find(({state}) => state === 'failed') ?? faults[0] ?? vip.status;
+    setTextWithCode(verdict, status ? `${status.state}: ${status.cause}. Next step: ${status.next_step}.` : '');
+    setAttr(verdict, 'data-state', levelOf(status?.state));
     const mode = reports.find((report) => report.direct_return)?.direct_return;
     outside.hidden = !mode;
     setText(outside, `Outside clients: ${mode?.message ? `masquerading, because ${mode.message}` : 'direct return'}.`);
@@ -94,25 +109,18 @@ function vipDetails(rates, loadReports) {
   };
   return {
     element: make(
-        'div', {class: 'inside', tabindex: '0', role: 'group', 'aria-label': 'Backends'}, verdict, outside, table,
+        'div', {class: 'inside', tabindex: '0', role: 'group', 'aria-label': 'Backends'}, age, verdict, outside, table,
         note),
     update(row) {
       current = row;
       draw();
-      // Reload when the backends change, and periodically, because the reasons contain ages.
-      const now = Date.now();
-      if (loadedFor === row.vip.backend && now - loadedAt < kReportPause) return;
-      [loadedFor, loadedAt] = [row.vip.backend, now];
-      loadReports(vipLabel(row.vip)).then((found) => {
-        if (loadedAt !== now || !found) return;
-        reports = found;
-        draw();
-      });
+      source.refresh();
     },
   };
 }
 
-function vipRow(rates, loadReports) {
+/** `onToggle(isOpen)` is called when the row expands or collapses. */
+function vipRow(rates, onToggle) {
   const dot = make('span', {class: 'dot', role: 'img'});
   const name = make('b'), tail = make('span', {class: 'tail'}), address = make('span', {class: 'mono address'});
   const reason = make('span', {class: 'reason'});
@@ -131,11 +139,12 @@ function vipRow(rates, loadReports) {
   const details = make('details', {}, summary);
   let current = null, shown = null;
   const fill = () => {
-    if (!shown) details.append((shown = vipDetails(rates, loadReports)).element);
+    if (!shown) details.append((shown = vipDetails(rates)).element);
     shown.update(current);
   };
   details.addEventListener('toggle', () => {
     if (details.open) fill();
+    onToggle(details.open);
   });
   return {
     element: make('li', {}, details),
@@ -179,19 +188,26 @@ function drawBlocks(parent, {backend = [], total = 0}) {
 
 export class Vips {
   #limit = kPage;
-  #vips = [];
-  #place = {};
-  #known = null;   // null until the first response
-  #more = 0;       // VIPs that have not been fetched yet
-  #wanted = null;  // the VIP selected in the URL, until it has been shown
-  constructor(rates, loadReports, idOf) {
-    this.idOf = idOf;
+  #input = null;                             // the last argument of show()
+  #wanted = null;                            // the VIP selected in the URL, until it has been shown
+  #expanded = new Set(savedValues('open'));  // labels
+  #taskSearch = new TaskSearch(byId('vips-empty'));
+
+  /** `apps` is an AppRecords. */
+  constructor(rates, apps) {
     this.rates = rates;
-    this.list = new List(byId('vips-list'), () => vipRow(rates, loadReports), byId('vips'));
-    for (const input of [byId('vips-filter'), ...document.querySelectorAll('input[name=sort]')]) {
+    this.apps = apps;
+    this.list = new List(byId('vips-list'), ({vip}) => this.#createRow(vipLabel(vip)));
+    const restart = () => {
+      this.#limit = kPage;
+      this.#draw();
+    };
+    bindInput(byId('vips-filter'), 'vips', restart);
+    for (const input of document.querySelectorAll('input[name=sort]')) {
+      input.checked = input.value === (savedValues('sort').includes('rate') ? 'rate' : 'name');
       input.addEventListener('input', () => {
-        this.#limit = kPage;
-        this.#draw();
+        saveValues('sort', input.value === 'rate' ? ['rate'] : []);
+        restart();
       });
     }
     byId('vips-more').addEventListener('click', () => {
@@ -202,57 +218,64 @@ export class Vips {
 
   /** Returns the IDs of the expanded VIPs. */
   open() {
-    return this.#rows().flatMap((row) => row.openIds());
+    return [...this.#expanded].flatMap((label) => this.list.row(label)?.openIds() ?? []);
   }
 
   /**
-   * `known` is true if the daemon has a complete state. `more` is the number of VIPs that have not been fetched yet.
+   * Takes {vips, loadState, more, nodes, place}. `loadState` is "no_state", "loading" or "complete", and `more` is the
+   * number of VIPs that have not been fetched yet.
    */
-  show(vips, known, more = 0) {
-    this.#vips = vips;
-    this.#known = known;
-    this.#more = more;
+  show(input) {
+    this.#input = input;
     this.#draw();
   }
 
-  /** See place.js. */
-  go(place) {
-    this.#place = place;
-    this.#wanted = place.vip ?? null;
-    if (this.#known !== null) this.#draw();
+  /** Expands the selected VIP and scrolls to it, as soon as show() has it. */
+  follow(name) {
+    this.#wanted = name ?? null;
   }
 
-  #rows() {
-    return this.#vips.map((vip) => this.list.row(vipLabel(vip))).filter(Boolean);
+  #createRow(label) {
+    const row = vipRow(this.rates, (isOpen) => {
+      this.#expanded[isOpen ? 'add' : 'delete'](label);
+      saveValues('open', [...this.#expanded].slice(-kMaxSavedOpen));
+    });
+    if (this.#expanded.has(label)) row.open();
+    return row;
   }
 
   #draw() {
+    if (this.#input === null) return;
+    const {vips, nodes, place, more: unfetched} = this.#input, filter = byId('vips-filter').value.trim();
     const sort = document.querySelector('input[name=sort]:checked').value;
-    const rows = pickVips(
-        this.#vips, {filter: byId('vips-filter').value, sort, rates: this.rates, place: this.#place, idOf: this.idOf});
-    const focused = this.list.focused();
-    // Keep the focused row even if it has moved beyond the limit.
-    const shown = rows.filter((row, i) => i < this.#limit || vipLabel(row.vip) === focused);
+    const rows = pickVips(vips, {filter, sort, rates: this.rates, apps: this.apps, nodes: nodes ?? [], place});
+    // Keep the focused and the expanded rows even if they have moved beyond the limit.
+    const kept = new Set([this.list.focused(), ...this.#expanded]);
+    const shown = rows.filter((row, i) => i < this.#limit || kept.has(vipLabel(row.vip)));
     this.list.show(shown, (row) => vipLabel(row.vip));
-    const all = this.#vips.length + this.#more, isWhole = this.#more === 0;
-    setText(
-        byId('vips-count'), rows.length === this.#vips.length ? count(all) : `${count(rows.length)} of ${count(all)}`);
-    const empty = byId('vips-empty'),
-          isMissing = isWhole && this.#place.vip !== undefined && all > 0 && !rows[0]?.named;
-    empty.hidden = rows.length > 0 && !isMissing;
-    byId('vips-head').hidden = rows.length === 0;
-    const reason = isMissing ? 'missing' :
-        !isWhole             ? 'loading' :
-        all > 0              ? 'no_match' :
-        !this.#known         ? 'no_state' :
-                               'no_vips';
+    const all = vips.length + unfetched, isUnfiltered = rows.length === vips.length;
+    setText(byId('vips-count'), isUnfiltered ? count(all) : `${count(rows.length)} of ${count(all)}`);
+    const empty = byId('vips-empty'), [reason, message] = this.#explain(rows, filter);
+    empty.hidden = rows.length > 0 && reason !== 'missing';
     setAttr(empty, 'data-reason', reason);
-    setText(empty, isMissing ? `VIP ${this.#place.vip} does not exist.` : kEmptyMessages[reason]);
-    more(byId('vips-more'), rows.length - shown.length + (rows.length === this.#vips.length ? this.#more : 0));
-    this.#follow(rows[0]);
+    setText(empty, message ?? kEmptyMessages[reason]);
+    this.#taskSearch.find(rows.length === 0 ? filter : '');
+    byId('vips-head').hidden = rows.length === 0;
+    more(byId('vips-more'), rows.length - shown.length + (isUnfiltered ? unfetched : 0));
+    this.#reveal(rows[0]);
   }
 
-  #follow(first) {
+  /** Returns why the list is empty or lacks the selected VIP, and the message if kEmptyMessages has none. */
+  #explain(rows, filter) {
+    const {vips, loadState, place} = this.#input;
+    if (loadState !== 'complete') return [loadState];
+    if (place.vip !== undefined && !rows[0]?.named) return ['missing', `VIP ${place.vip} does not exist.`];
+    if (filter === '' && place.app) return ['none_selected', `App ${place.app} has no task behind a VIP.`];
+    if (filter === '' && place.node) return ['none_selected', `No VIP has a backend on ${place.node}.`];
+    return [vips.length > 0 ? 'no_match' : 'no_vips'];
+  }
+
+  #reveal(first) {
     if (this.#wanted === null || !first?.named) return;
     this.#wanted = null;
     const row = this.list.row(vipLabel(first.vip));

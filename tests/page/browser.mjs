@@ -27,11 +27,12 @@ export async function onPage(responses, options, check) {
   }
 }
 
-export async function visit(url, options, check) {
+/** `expectedErrors` matches the console errors that do not fail the test. */
+export async function visit(url, options, check, expectedErrors = /404|ERR_FAILED/) {
   const page = await browser.newPage({viewport: {width: 1100, height: 900}, ...options});
   const errors = [];
   page.on('pageerror', (error) => errors.push(`error: ${error}`));
-  page.on('console', (message) => { if (message.type() === 'error' && !/404|ERR_FAILED/.test(message.text())) errors.push(message.text()); });
+  page.on('console', (message) => { if (message.type() === 'error' && !expectedErrors.test(message.text())) errors.push(message.text()); });
   page.on('request', (request) => { if (!request.url().startsWith(url)) errors.push(`requested ${request.url()}`); });
   page.on('dialog', (dialog) => { errors.push('a dialog'); dialog.dismiss(); });
   try {
@@ -43,7 +44,7 @@ export async function visit(url, options, check) {
   }
 }
 
-/** Waits until the page's overall status is `kind`: healthy, degraded, unhealthy, not_ready or unreachable. */
+/** Waits until the page's overall status is `kind`: healthy, waiting, degraded, unhealthy, not_ready, stale or unreachable. */
 export const healthIs = (page, kind) => page.locator(`#health[data-kind=${kind}]`).waitFor();
 
 /** Waits until the page has polled twice more, so that it has completely handled at least one response. */

@@ -4,18 +4,67 @@ import assert from 'node:assert/strict';
 import {readFileSync, writeFileSync} from 'node:fs';
 import {test} from 'node:test';
 
+import {AppRecords, namesToRefresh} from '../../metrics/page/app_records.js';
 import {VipFeed} from '../../metrics/page/feed.js';
-import {backendText, health, nodeHost, nodeState, pause, pickNodes, pickVips, vipState} from '../../metrics/page/model.js';
+import {health} from '../../metrics/page/health.js';
+import {backendText, nodeHost, nodeState, pickNodes, pickVips, vipState} from '../../metrics/page/model.js';
 import {linkTo, readPlace} from '../../metrics/page/place.js';
 import {kRunbookSections} from '../../metrics/page/problems.js';
 import {Rates, totals, vipKey} from '../../metrics/page/rates.js';
+import {freshness, Source} from '../../metrics/page/source.js';
 import {healthText, sortTasks} from '../../metrics/page/tasks.js';
-import {incrementalVips, node, status, task, vip} from './samples.mjs';
+import {appRow, incrementalVips, node, status, task, vip} from './samples.mjs';
 
-test('the poll interval is 2 s after a failure, and at most 30 s for a slow daemon', () => {
-  for (const [took, answered, wanted] of [[10, true, 2000], [1000, true, 9000], [14_000, true, 30_000], [15_000, false, 2000]]) {
-    assert.equal(pause(took, answered), wanted);
+test('requests back off for a slow daemon, but not after one stall or a failure', async (t) => {
+  t.mock.timers.enable({apis: ['Date'], now: 0});
+  let took = 0;
+  const source = new Source({path: () => '/', load: async () => {
+    if (took === null) throw new Error('refused');
+    t.mock.timers.tick(took);
+  }});
+  for (const [duration, pause] of [[10, 2000], [6000, 2000], [10, 2000], [1000, 2000], [1000, 10_000], [14_000, 10_000], [14_000, 30_000], [null, 2000]]) {
+    took = duration;
+    source.expire();
+    await source.refresh();
+    assert.equal(source.pause, pause, `after ${duration} ms`);
   }
+});
+
+test('a change starts a request early only if the request is cheap', async (t) => {
+  t.mock.timers.enable({apis: ['Date'], now: 0});
+  for (const [took, most, least] of [[5, 61, 50], [500, 5, 3]]) {
+    let requests = 0;
+    const source = new Source({path: () => '/', interval: 20_000, revision: Date.now, load: async () => {
+      ++requests;
+      t.mock.timers.tick(took);
+    }});
+    for (const end = Date.now() + 60_000; Date.now() < end; t.mock.timers.tick(100)) await source.refresh();
+    assert.ok(requests >= least && requests <= most, `${requests} requests of ${took} ms`);
+  }
+});
+
+test('data is current for two polls, and stale once its refresh is late or has failed', () => {
+  const stateAt = (now, more = {}, isReachable = true) => freshness({receivedAt: 0, hasFailed: false, pause: 20_000, cost: 0, ...more}, now, isReachable).state;
+  assert.deepEqual([4000, 5000, 24_000, 25_000, -600_000].map((now) => stateAt(now)), ['current', 'aging', 'aging', 'stale', 'stale']);
+  assert.deepEqual([stateAt(0, {hasFailed: true}), stateAt(0, {}, false), stateAt(0, {receivedAt: null})], ['stale', 'stale', 'loading']);
+});
+
+test('a refresh by name replaces, removes and keeps the right apps', () => {
+  const apps = new AppRecords();
+  apps.replaceAll([appRow('/a', 'a', 1), appRow('/gone', 'gone', 1), appRow('/down', 'down', 0), appRow('/other', 'other', 1)]);
+  apps.replaceNamed(['a', 'gone', 'down'], [appRow('/a', 'a', 2)]);
+  assert.deepEqual(apps.rows.map(({id, tasks}) => `${id} ${tasks}`).sort(), ['/a 2', '/down 0', '/other 1']);
+  assert.deepEqual(namesToRefresh(['a', 'a', 'b,c', 'x'.repeat(5000)]), ['a']);
+});
+
+test('the headline is not healthy while muster status reports a fault', () => {
+  const levelWith = (more) => health({status: {...status(), ...more}}).level;
+  for (const more of [{waiting_for: ['the self-test has not passed']}, {observation: {last_error: 'refused'}}, {agent: {last_error: 'refused'}},
+    {cluster: {recovering: true}}, {cluster: {held_tasks: 2}}, {cluster: {unseen_agents: 1}}]) {
+    assert.equal(levelWith(more), 'warn', JSON.stringify(more));
+  }
+  // A deployment, and a discovered Marathon that needs credentials.
+  assert.equal(levelWith({impaired: [{app: '/web', reason: 'starting'}], marathon: {servers: [{last_error: '401'}]}}), 'good');
 });
 
 test('the rate of a VIP is unchanged when a backend leaves', () => {
@@ -83,7 +132,7 @@ test('a fragment selects only a VIP, a node, an app or a task', () => {
 
 test('VIPs are filtered by node and app, and the linked VIP always comes first', () => {
   const vips = incrementalVips([vip('web.marathon'), vip('api.marathon', [1], {id: 2}), vip('dns.data', [], {id: 3})]).served;
-  const pick = (place, filter = '') => pickVips(vips, {filter, sort: 'name', rates: new Rates(), place}).map((row) => row.vip.vip.split('.')[0]);
+  const pick = (place, filter = '') => pickVips(vips, {filter, sort: 'name', rates: new Rates(), apps: new AppRecords(), place}).map((row) => row.vip.vip.split('.')[0]);
   assert.deepEqual(pick({}), ['dns', 'api', 'web']);
   assert.deepEqual(pick({node: '10.66.0.3'}), ['web']);  // by a backend's address
   assert.deepEqual(pick({node: '10.66.0.9'}), ['dns', 'api', 'web']);  // by the nodes of the tasks
@@ -109,7 +158,7 @@ test("tasks show the daemon's reason, and those that are out of service come fir
 });
 
 test('without a problem list, the status depends only on readiness', () => {
-  const statusOf = (more) => { const {level, kind} = health({status: {...status(), ...more}, answering: true, seen: 0}); return [level, kind]; };
+  const statusOf = (more) => { const {level, kind} = health({status: {...status(), ...more}}); return [level, kind]; };
   assert.deepEqual(statusOf({}), ['good', 'healthy']);
   assert.deepEqual(statusOf({problems: 'none'}), ['good', 'healthy']);
   assert.deepEqual(statusOf({ready: false}), ['bad', 'not_ready']);
@@ -131,7 +180,7 @@ test('the wording of states matches the golden file', () => {
   const lines = [];
   const describe = (name, inputs, textOf) => inputs.forEach((input) => lines.push(`${name} ${JSON.stringify(input)}: ${textOf(input)}`));
   describe('page', [{}, {ready: false}, {problems: [{level: 'warn'}]}, {problems: [{level: 'bad'}]}, null],
-    (more) => health({status: {...status(), ...more}, answering: more !== null, seen: 0}).title);
+    (more) => health({status: {...status(), ...more}, isReachable: more !== null}).title);
   describe('backend', [{}, {state: 'ejected'}, {last_resort: true}], backendText);
   describe('health', [{}, {health: 'unchecked'}, {reason: 'host_down'}], (more) => healthText(task('web', more)));
   describe('VIP', [[1, 1], [1, 0], [0]], (weights) => Object.values(vipState(vip('web', weights))).join(', '));

@@ -23,7 +23,9 @@ export const kPolicy = "default-src 'none'; script-src 'self'; style-src 'self';
 
 /** `responses` maps a path to a JSON value, or to a possibly async function of the query parameters. Other paths return 404. */
 export async function standIn(responses) {
+  let isHung = false;
   const server = createServer(async (request, reply) => {
+    if (isHung) return;
     const url = new URL(request.url, 'http://localhost');
     const file = await fileAt(url.pathname);
     if (file) {
@@ -39,6 +41,7 @@ export async function standIn(responses) {
   await new Promise((done) => server.listen(0, '127.0.0.1', done));
   return {
     url: `http://127.0.0.1:${server.address().port}/`,
+    hang: () => { isHung = true; },
     close: () => { server.closeAllConnections(); server.close(); },
   };
 }
