@@ -15,7 +15,7 @@ namespace {
 
 // The interval between refreshes is a multiple of their cost. It is longer in a quiet cluster,
 // where only connection counts change.
-constexpr Duration kMinRefreshInterval{2'000};
+constexpr Duration kMinRefreshInterval{1'500};  // shorter than the status page's poll interval
 constexpr int kRefreshFactor = 50;
 constexpr int kQuietRefreshFactor = 500;
 constexpr Duration kMaxQuietInterval{10'000};

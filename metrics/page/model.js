@@ -156,9 +156,9 @@ export function pickVips(vips, {filter, sort, rates, apps, nodes = [], place = {
   const namesOfApps =
       (vip) => [...(vip.apps ?? []).map((name) => ({id: apps.idOf(name), name})), ...apps.ofVip(vipLabel(vip))].flatMap(
           appNames);
-  const allNames = (vip) =>
-      [...vipNames(vip), ...namesOfApps(vip), ...hostsOf(vip).flatMap((host) => [host, hostNames.get(host)]),
-       ...backendsOf(vip).flatMap(({endpoint, source}) => [endpoint, source])];
+  const allNames = (vip) => vipNames(vip).concat(
+      namesOfApps(vip), vip.nodes ?? [], hostNames.size > 0 ? hostsOf(vip).map((host) => hostNames.get(host)) : [],
+      backendsOf(vip).map(({endpoint}) => endpoint), backendsOf(vip).map(({source}) => source));
   const isNamed = (vip) => place.vip !== undefined && byVip(vipNames(vip)) === kMatch.exact;
   const isListed = (vip) => (!place.node || hostsOf(vip).includes(place.node)) &&
       (!place.app || byApp(namesOfApps(vip)) === kMatch.exact) &&

@@ -24,10 +24,12 @@ function appInDnsName(word) {
   return host.replace(kTaskDomain, '').replace(/^(?:_[^.]+\.)?_(.+)\._(?:tcp|udp)$/, '$1').replace(/-\w{5}-s\d+$/, '');
 }
 
-function rankOf({typed, bare, app}, name) {
-  if (name === typed || name === bare || name === app) return kMatch.exact;
-  if (name.startsWith(typed) || name.startsWith(bare)) return kMatch.prefix;
-  return name.includes(typed) || name.includes(bare) ? kMatch.part : kMatch.none;
+/** `lines` has each name between two newlines, so that one search covers thousands of names quickly. */
+function rankOf({typed, bare, app}, lines) {
+  const has = (before, after) => lines.includes(before + typed + after) || lines.includes(before + bare + after);
+  if (app && lines.includes(`\n${app}\n`)) return kMatch.exact;
+  if (!has('', '')) return kMatch.none;
+  return has('\n', '\n') ? kMatch.exact : has('\n', '') ? kMatch.prefix : kMatch.part;
 }
 
 /**
@@ -40,9 +42,8 @@ export function matcher(text) {
     return {typed, bare, app: appInDnsName(bare)};
   });
   return (names) => {
-    const known = names.filter(Boolean).map((name) => String(name).toLowerCase());
-    const best = (word) => known.reduce((rank, name) => Math.max(rank, rankOf(word, name)), kMatch.none);
-    return Math.min(kMatch.exact, ...words.map(best));
+    const lines = `\n${names.join('\n')}\n`.toLowerCase();
+    return Math.min(kMatch.exact, ...words.map((word) => rankOf(word, lines)));
   };
 }
 

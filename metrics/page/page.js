@@ -189,6 +189,7 @@ const hasAppView = () => Boolean(place.app) && !isNarrowed(place);
 watchSection('app', {
   path: () => (hasAppView() ? `/v1/diagnosis/app?app=${encodeURIComponent(place.app)}&probe=true` : null),
   interval: kQueryInterval,
+  isFixed: true,  // the daemon spends the time waiting for probes
   revision: () =>
       selectedApps().map(({tasks, health}) => [tasks, health.usable, health.wanted, health.status.reason]).join(),
   // The daemon explains an unknown app in plain text.

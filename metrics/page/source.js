@@ -50,14 +50,14 @@ export class Source {
 
   /** The duration of a request in ms. One slow response is a stall, and says nothing about the cost. */
   get cost() {
-    return Math.min(...this.#durations);
+    return this.#options.isFixed ? 0 : Math.min(...this.#durations);
   }
 
   /** The time in ms from one regular request to the next. */
   get pause() {
-    const {interval: option, isFixed} = this.#options, interval = typeof option === 'function' ? option() : option;
+    const option = this.#options.interval, interval = typeof option === 'function' ? option() : option;
     if (this.hasFailed) return kPoll;
-    return isFixed ? interval : Math.max(interval, Math.min(kMaxPause, kBackoff * this.cost));
+    return Math.max(interval, Math.min(kMaxPause, kBackoff * this.cost));
   }
 
   /** Makes the next refresh() start a request. */

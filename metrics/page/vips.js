@@ -77,6 +77,7 @@ function vipDetails(rates) {
   const source = new Source({
     path: () => `/v1/diagnosis/vips?vip=${encodeURIComponent(vipLabel(current.vip))}`,
     interval: kReportInterval,  // the reasons contain ages
+    isFixed: true,
     revision: () => JSON.stringify([current.vip.backend, current.vip.state, current.vip.reason]),
     load: get,
     show: () => draw()
