@@ -69,6 +69,11 @@ def test_new_connection_may_fail_only_during_an_outage(outages, expected):
     assert judge(task=None, error="refused", ended_at=10.1, outages=outages) == expected
 
 
+@pytest.mark.parametrize("is_established, expected", [(True, ""), (False, STALLED)])
+def test_request_may_hang_only_if_the_lost_node_had_accepted_it(is_established, expected):
+    assert judge(task=None, error=TIMEOUT, pauses=[(10, 60)], outages=[Outage(2, (10, 12))], is_established=is_established) == expected
+
+
 @pytest.mark.parametrize("counts, is_even", [((120, 80, 0), True), ((160, 40, 0), False), ((200, 0, 0), False), ((100, 99, 1), False)])
 def test_shares_of_two_serving_tasks_and_a_drained_one(counts, is_even):
     app = App("web", True, 3)

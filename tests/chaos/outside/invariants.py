@@ -43,6 +43,8 @@ def is_stall(connection: Connection, pause: Period, outages: Sequence[Outage]) -
     for outage in outages:
         is_affected = start == connection.began_at or (task and outage.node == task.node)  # a SYN can go to any node
         if is_affected and overlaps([outage.period], start, began_by):
+            if connection.is_established and not task:  # a node has completed the handshake, and was then lost
+                return False
             resumed_at = max(resumed_at, outage.period[1])
     return end > resumed_at + (resumed_at - interrupted_at) + STALL_SECONDS
 

@@ -74,6 +74,7 @@ class Connection:
     port: int
     began_at: float
     seconds: float = 0  # for which a stream lasts, or a late reader waits
+    is_established: bool = False
     task: Task | None = None
     source: str = ""
     progress_at: float = 0

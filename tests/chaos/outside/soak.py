@@ -12,22 +12,22 @@ from . import invariants
 from .changes import Changes
 from .cluster import SoakCluster
 from .records import NEVER, Connection, Role, Route
+from .snapshots import Snapshots
 from .traffic import RESET
 
-STEPS_PER_CHECK = 12
+STEPS_PER_CHECK = 17
 SHOWN_VIOLATIONS = 5  # of each invariant; the journal has all
-MAX_SNAPSHOTS = 20
 # A node reports a change before it has written its ranking, so a sample may have to be repeated.
 SAMPLE_ATTEMPTS, SAMPLE_PAUSE_SECONDS = 3, 2
 WRONG_SOURCE = "the tasks do not see the client, although the nodes report direct return"
 
 
 class Soak:
-    """`journal` receives the changes, the violations, and the conntrack entries of failing connections."""
+    """`journal` receives the changes, the violations, and the kernel state of failing connections."""
 
     def __init__(self, cluster: SoakCluster, journal: TextIO) -> None:
         self._cluster, self._traffic, self._journal = cluster, cluster.traffic, journal
-        self._snapshots: set[Connection] = set()
+        self._snapshots = Snapshots(cluster, self.log)
         self.violations: collections.Counter[str] = collections.Counter()
         self.counts: collections.Counter[str] = collections.Counter()
 
@@ -36,6 +36,10 @@ class Soak:
         print(f"{self._traffic.now():6.1f} {datetime.datetime.now(datetime.UTC):%T.%f} {text}", file=self._journal, flush=True)
 
     def run(self, changes: Changes, seconds: float) -> None:
+        with self._snapshots.watching():
+            self._run(changes, seconds)
+
+    def _run(self, changes: Changes, seconds: float) -> None:
         for route, host in self._cluster.routes.items():
             self._traffic.start_clients(host, route)
         end = time.monotonic() + seconds
@@ -69,13 +73,10 @@ class Soak:
             connection = self._traffic.finished.get()
             if invariant := invariants.judge(connection, self._cluster.history):
                 self._fail(invariant, connection)
-                self._snapshot(connection)
+                self._snapshots.take(connection)
             elif connection.error or connection.pauses:
                 self.log(f"allowed: {connection}")
             self._count(connection)
-        for connection in self._pending():
-            if invariants.is_stall(connection, (connection.progress_at, self._traffic.now()), self._cluster.history.outages):
-                self._snapshot(connection)
 
     def _count(self, connection: Connection) -> None:
         """Shows which situations a run has covered."""
@@ -87,16 +88,6 @@ class Soak:
                 self.counts[f"{path} senders {'reset' if connection.error == RESET else 'not reset'} after a loss"] += 1
         elif task and task.stopped_at < connection.ended_at and connection.role is Role.LATE_READER and not connection.error:
             self.counts[f"{path} responses read after the task's exit"] += 1
-
-    def _snapshot(self, connection: Connection) -> None:
-        if connection in self._snapshots or len(self._snapshots) >= MAX_SNAPSHOTS:
-            return
-        self._snapshots.add(connection)
-        self.log(f"conntrack entries of: {connection}")
-        for node in self._cluster.site.nodes:
-            entries = node.run("conntrack", "-L", "-p", "tcp", "-d", connection.route.vip, "--sport", connection.port).stdout
-            for entry in entries.splitlines():
-                self.log(f"  node {node.number}: {entry}")
 
     def _check_shares(self) -> None:
         for route in self._cluster.routes:

@@ -17,7 +17,7 @@ from testkit.outside_traffic import MESSAGE_INTERVAL, EventLoop
 from .records import NEVER, Connection, Role, Route, Task
 
 TICK_SECONDS = 0.25
-RECORDED_PAUSE_SECONDS = 1.5
+RECORDED_PAUSE_SECONDS = 2
 GIVE_UP_SECONDS = 40  # without progress; twice the time in which a daemon resets a dead task's clients
 TIMEOUT, RESET = "timeout", "reset"
 RESET_ERRORS = errno.ECONNRESET, errno.EPIPE, errno.ENOTCONN, errno.ECONNABORTED  # the last is for a socket that its daemon has destroyed
@@ -134,10 +134,10 @@ class Traffic(EventLoop):
 
         if connection.role is Role.SENDER:
             while is_wanted():
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(2 * MESSAGE_INTERVAL):
-                        if not await self._loop.sock_recv(accepted, 4096):
-                            return
+                await asyncio.sleep(MESSAGE_INTERVAL)
+                with contextlib.suppress(BlockingIOError):
+                    if not accepted.recv(4096):
+                        return
                     self._record_progress(connection)
         elif connection.role is Role.RECEIVER:
             while is_wanted() and self.now() < connection.began_at + connection.seconds:
@@ -215,6 +215,7 @@ class Traffic(EventLoop):
                         await self._loop.sock_connect(client, (connection.route.vip, 80))
                     finally:
                         connection.port = client.getsockname()[1]
+                    connection.is_established = True
                     client.send(b"%d\n" % number)
                     await (self._send if connection.role is Role.SENDER else self._receive)(client, connection)
             except OSError as error:
@@ -233,7 +234,7 @@ class Traffic(EventLoop):
         def is_done() -> bool:
             """A stalled sender continues, so that the verdict covers the whole stall."""
             now, task = self.now(), connection.task
-            return now > connection.began_at + connection.seconds and now - connection.progress_at < 2 * MESSAGE_INTERVAL and bool(task) and task.lost_at == NEVER
+            return now > connection.began_at + connection.seconds and now - connection.progress_at < RECORDED_PAUSE_SECONDS and bool(task) and task.lost_at == NEVER
 
         while not is_done():
             await asyncio.sleep(MESSAGE_INTERVAL)
