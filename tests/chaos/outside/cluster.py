@@ -160,13 +160,14 @@ class SoakCluster:
         self.entry_nodes[app] = numbers
 
     def restart_daemon(self, number: int, has_crashed: bool) -> None:
-        """Waits for a publisher, because the node keeps its old ranking until then, like one whose daemon is down."""
-        node = self.node(number)
+        """Waits until the new daemon has written its ranking, which needs a publisher."""
+        node, began_at = self.node(number), self.traffic.now()
+        self.history.restarts.append((node.address, (began_at, NEVER)))
         if has_crashed:
             node.kill()
         self.site.restart(node, self.programs[number])
-        self.history.restarts.append((node.address, self.traffic.now()))
-        wait_until(lambda: node.get("/v1/status")["gossip"].get("publisher"), f"node {number} knows the publisher")
+        wait_until(lambda: not any("direct return" in text for text in node.get("/v1/status")["waiting_for"]), f"node {number} has written its ranking")
+        self.history.restarts[-1] = node.address, (began_at, self.traffic.now())
 
     @contextlib.contextmanager
     def _outage(self, number: int) -> Iterator[None]:

@@ -3,7 +3,7 @@
 import collections
 from collections.abc import Sequence
 
-from .records import NEVER, Connection, History, Outage, Period, Role, Task, overlaps
+from .records import NEVER, Connection, History, Period, Role, Task, overlaps
 from .traffic import RESET
 
 STALL_SECONDS = 5
@@ -28,7 +28,7 @@ def trouble_began_at(connection: Connection) -> float:
     return connection.ended_at
 
 
-def is_stall(connection: Connection, pause: Period, outages: Sequence[Outage]) -> bool:
+def is_stall(connection: Connection, pause: Period, history: History) -> bool:
     """A response must also keep arriving after its task has exited."""
     task, (start, end) = connection.task, pause
     began_by = start + MAX_MESSAGE_GAP_SECONDS
@@ -40,12 +40,14 @@ def is_stall(connection: Connection, pause: Period, outages: Sequence[Outage]) -
     interrupted_at, resumed_at = start, start
     if connection.role is Role.LATE_READER:  # if its window update is lost, it waits for the server's next probe
         interrupted_at = connection.began_at
-    for outage in outages:
+    for outage in history.outages:
         is_affected = start == connection.began_at or (task and outage.node == task.node)  # a SYN can go to any node
         if is_affected and overlaps([outage.period], start, began_by):
             if connection.is_established and not task:  # a node has completed the handshake, and was then lost
                 return False
             resumed_at = max(resumed_at, outage.period[1])
+    if connection.route.is_outside and connection.route.app.has_direct_return:  # a frozen ranking misses the latest change; see ADR 020
+        resumed_at = max([resumed_at, *(period[1] for _, period in history.restarts if overlaps([period], start, began_by))])
     return end > resumed_at + (resumed_at - interrupted_at) + STALL_SECONDS
 
 
@@ -59,7 +61,7 @@ def judge_lost(connection: Connection, task: Task, history: History) -> str:
     if connection.route.is_outside and not connection.is_masqueraded():
         return NOT_RESET
     # The node that has translated the VIP resets the client, unless its daemon restarts first; see lb/README.md.
-    restarted = {address for address, at in history.restarts if 0 <= at - task.reported_lost_at < RESET_SECONDS}
+    restarted = {address for address, period in history.restarts if overlaps([period], task.reported_lost_at, task.reported_lost_at + RESET_SECONDS)}
     is_translator_unknown = task.app.is_dual_stack  # a container sees the node's address in the overlay
     return "" if connection.source in restarted or (restarted and is_translator_unknown) else NOT_RESET
 
@@ -67,7 +69,7 @@ def judge_lost(connection: Connection, task: Task, history: History) -> str:
 def judge(connection: Connection, history: History) -> str:
     """Returns the violated invariant, or an empty string."""
     task, outages, failed_by = connection.task, history.outages, trouble_began_at(connection)
-    if stall := next((pause for pause in connection.pauses if is_stall(connection, pause, outages)), None):
+    if stall := next((pause for pause in connection.pauses if is_stall(connection, pause, history)), None):
         return INCOMPLETE if task and task.stopped_at < stall[0] + STALL_SECONDS else STALLED
     if task and task.lost_at <= connection.ended_at:
         return judge_lost(connection, task, history)

@@ -25,7 +25,7 @@ class Snapshots:
         def watch() -> None:
             while not stopped.wait(WATCH_INTERVAL):
                 for connection in traffic.open_connections():
-                    if is_stall(connection, (connection.progress_at, traffic.now()), self._cluster.history.outages):
+                    if is_stall(connection, (connection.progress_at, traffic.now()), self._cluster.history):
                         self.take(connection)
 
         thread = threading.Thread(target=watch)
