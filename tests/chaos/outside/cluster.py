@@ -35,6 +35,7 @@ class SoakCluster:
         self.programs = {node.number: muster for node in site.nodes}
         self.tasks: list[Task] = []  # without those that are being killed
         self.killing: list[Task] = []
+        self._exited: list[Task] = []  # on nodes that have not been lost since
         self.lost_node: int | None = None
         self.history = History()
         self.entry_nodes: dict[App, Sequence[int]] = {}
@@ -136,6 +137,7 @@ class SoakCluster:
         self.traffic.stop_task(task)
         self.site.master.end_task(task.id)
         self.killing.remove(task)
+        self._exited.append(task)
         if task.node == PLAIN_NODE and self.is_direct(app):
             self.wait_for_mode(app)
             app.fallbacks[-1] = app.fallbacks[-1][0], self.traffic.now()
@@ -196,9 +198,13 @@ class SoakCluster:
         self.tasks, self.killing = ([task for task in tasks if task not in lost] for tasks in (self.tasks, self.killing))
         self.lost_node = number
         with self._outage(number):
+            lost_at = self.history.outages[-1].period[0]
+            for task in [task for task in self._exited if task.node == number]:  # their last responses are lost too
+                task.lost_at = task.reported_lost_at = lost_at
+                self._exited.remove(task)
             self.node(number).kill()
             for task in lost:
-                task.lost_at = self.history.outages[-1].period[0]
+                task.lost_at = lost_at
                 self.traffic.stop_task(task)
             yield
             for task in lost:

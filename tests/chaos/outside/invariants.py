@@ -56,7 +56,7 @@ def judge_lost(connection: Connection, task: Task, history: History) -> str:
         return ""
     if connection.error == RESET and connection.ended_at < task.reported_lost_at:
         return RESET_EARLY
-    if connection.role is not Role.SENDER or connection.is_closing or connection.error == RESET:
+    if connection.role is not Role.SENDER or connection.is_closing or connection.error in ("", RESET):
         return ""
     if connection.route.is_outside and not connection.is_masqueraded():
         return NOT_RESET
