@@ -46,7 +46,7 @@ def test_upgrade_breaks_no_connection_although_the_releases_rank_differently():
             app.launch(3, 3, 3, policy="", canary_percent=0)
             app.wait_for_mode("canary")
             for node in (site.nodes[number - 1] for number in (1, 3, 2, 4)):
-                assert app.mode(site.nodes[0]) == "canary"
+                app.wait_for_mode("canary", site.nodes[:1])  # it is pending just after that node's restart
                 site.restart(node)
                 app.launch(2, policy="", canary_percent=0)
                 app.end(app.tasks[-1])
