@@ -112,9 +112,10 @@ PartialBytes meta_value(const Packet& packet, std::uint32_t key) {
 
 PartialBytes conntrack_value(const Packet& packet, std::uint32_t key, bool reply) {
   constexpr std::uint32_t kNewState = 1U << (IP_CT_NEW + 1);
-  if (packet.is_response) {
-    return key == NFT_CT_STATE ? host_order(NF_CT_STATE_BIT(IP_CT_ESTABLISHED))
-                               : PartialBytes(NFT_REG_SIZE);
+  if (packet.is_response || packet.is_untracked) {
+    const std::uint32_t state =
+        packet.is_untracked ? NF_CT_STATE_UNTRACKED_BIT : NF_CT_STATE_BIT(IP_CT_ESTABLISHED);
+    return key == NFT_CT_STATE ? host_order(state) : PartialBytes(NFT_REG_SIZE);
   }
   switch (key) {
     case NFT_CT_STATE:

@@ -26,6 +26,7 @@ struct Packet {
   bool is_response = false;
   /// `destination` is known to be an address of this host. Otherwise its type is unknown.
   bool has_local_destination = false;
+  bool is_untracked = false;  // conntrack has not seen it
 };
 
 enum class Match : std::uint8_t { no, maybe, yes };

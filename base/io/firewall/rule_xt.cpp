@@ -33,6 +33,7 @@ bool is_in_masked(const IpAddress& address, const nf_inet_addr& range, const nf_
 
 Match match_conntrack(const xt_conntrack_mtinfo3& info, const Packet& packet) {
   unsigned state = 1U << ((packet.is_response ? IP_CT_ESTABLISHED : IP_CT_NEW) + 1);
+  if (packet.is_untracked) state = XT_CONNTRACK_STATE_UNTRACKED;
   if (packet.before_dnat) state |= XT_CONNTRACK_STATE_DNAT;
   const IpAddress original = packet.before_dnat ? packet.before_dnat->address : packet.destination;
   const std::pair<unsigned, bool> tests[] = {

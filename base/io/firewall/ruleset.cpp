@@ -1,5 +1,6 @@
 #include "base/io/firewall/ruleset.hpp"
 
+#include <algorithm>
 #include <cerrno>
 #include <netinet/in.h>  // must precede the kernel's headers
 #include <string_view>
@@ -197,6 +198,33 @@ Result<Ruleset> Ruleset::read() {
 }
 
 std::vector<ChainName> Ruleset::blocking_chains(const Packet& packet, std::uint32_t hook) {
+  std::vector<ChainName> blocking = trace_hook(packet, hook);
+  if (blocking.empty() || packet.before_dnat || !bypasses_conntrack(packet)) return blocking;
+  // In a separate conntrack zone, the state is still new. A chain must therefore drop both states.
+  Packet untracked = packet;
+  untracked.is_untracked = true;
+  const std::vector<ChainName> certain = trace_hook(untracked, hook);
+  std::erase_if(blocking,
+                [&](const ChainName& chain) { return !std::ranges::contains(certain, chain); });
+  return blocking;
+}
+
+/// Returns true if a chain before conntrack untracks the packet, moves it to a zone, or drops it.
+bool Ruleset::bypasses_conntrack(Packet packet) {
+  const std::uint32_t hook = packet.in.empty() ? NF_INET_LOCAL_OUT : NF_INET_PRE_ROUTING;
+  if (hook == NF_INET_PRE_ROUTING) packet.out.clear();
+  for (auto& [key, table] : tables_) {
+    for (const auto& [name, chain] : table.chains) {
+      if (chain.hook != hook || chain.priority >= kConntrackPriority || !has_family(key, packet))
+        continue;
+      const auto outcome = Trace{socket_, key, table, packet, {.untracking = true}}.run(name);
+      if (!outcome.may_accept && !outcome.may_return) return true;
+    }
+  }
+  return false;
+}
+
+std::vector<ChainName> Ruleset::trace_hook(const Packet& packet, std::uint32_t hook) {
   // Conntrack and DNAT process a packet on the first hook that it passes.
   const bool is_entry =
       hook == NF_INET_LOCAL_OUT || (hook == NF_INET_PRE_ROUTING && packet.in != "lo");

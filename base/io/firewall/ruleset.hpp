@@ -56,6 +56,8 @@ class Ruleset {
   class Trace;
 
   explicit Ruleset(netlink::Socket socket) : socket_{std::move(socket)} {}
+  std::vector<ChainName> trace_hook(const Packet& packet, std::uint32_t hook);
+  bool bypasses_conntrack(Packet packet);
 
   netlink::Socket socket_;
   std::map<TableKey, Table> tables_;

@@ -70,6 +70,16 @@ def test_gate_passes_with_a_narrow_rule(overlay, hook, rule):
         check_gate_passes(overlay.nodes[1])
 
 
+def test_gate_follows_an_untracked_tunnel(overlay):
+    node = overlay.nodes[1]
+    with table(node, "input", f"udp dport {TUNNEL_PORT} ct state != untracked drop"):
+        gate_fails(node, "inet test input")
+        node.sh(f"nft 'table inet test {{ chain raw {{ type filter hook prerouting priority raw; udp dport {TUNNEL_PORT} notrack; }}; }}'")
+        check_gate_passes(node)
+        node.sh(f"nft add rule inet test input udp dport {TUNNEL_PORT} drop")
+        gate_fails(node, "inet test input")
+
+
 def test_gate_passes_if_another_node_is_down(overlay):
     node, _, other = overlay.nodes
     overlay.switch.ip(f"link set port{other.number} down")
