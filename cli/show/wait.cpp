@@ -116,14 +116,18 @@ void warn_about_receiving_task(const api::ReceivingTask& task) {
   complain(task.task + " still receives new connections: " + task.why);
 }
 
-/// Prints the last result of `muster drained`, and returns the exit status.
-int report_connections(const Target& target, const PollResult& result) {
+/// Prints the last result of `muster drained`, and returns the exit status. `reported` has the IDs
+/// of the tasks whose warning is already printed.
+int report_connections(const Target& target, const PollResult& result,
+                       const std::set<std::string>& reported = {}) {
   if (const auto& error = result.error) {
     return complain(error->status == kHttpNotFound ? error->said : error->line);
   }
   if (target.json) print_json(result.response);
   const auto connections = api::from_json<api::Connections>(result.response);
-  std::ranges::for_each(connections.receiving, warn_about_receiving_task);
+  for (const api::ReceivingTask& task : connections.receiving) {
+    if (!reported.contains(task.task)) warn_about_receiving_task(task);
+  }
   const std::string after = " after " + span(result.seconds);
   if (result.satisfied) {
     const char* const outcome = connections.receiving.empty() ? "drained" : "no open connections";
@@ -161,7 +165,7 @@ int wait_for_drained_node(const Target& target, const WaitOptions& options) {
       poll_until(target, request, std::chrono::seconds{options.seconds}, is_over, report_new_tasks);
   if (counter.is_unreachable()) return complain_about_unreachable_node(options.node);
   if (result.error && !result.responded) return complain(target, *result.error);
-  return report_connections(target, result);
+  return report_connections(target, result, reported);
 }
 
 }  // namespace

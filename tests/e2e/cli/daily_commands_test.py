@@ -157,6 +157,11 @@ class TestDrainedNode:
         done = self.drained(stub, [lambda ids: 0])
         assert (done.returncode, mentions(done.stderr, "new.1.1"), "web" in done.stderr) == (status, status == PROBLEM, False), done
 
+    def test_task_is_named_once(self, stub):
+        stub.tasks = [task("new", 1, "ok")]
+        done = self.drained(stub, [lambda ids: 0], timeout=2)
+        assert (done.returncode, done.stderr.count("new.1.1")) == (PROBLEM, 1), done
+
     @pytest.mark.parametrize("count", [1, 0], ids=["during_the_wait", "during_the_last_count"])
     def test_task_that_starts_later_is_named_and_awaited(self, stub, count):
         stub.tasks = [task("web", 1, "drained")]
