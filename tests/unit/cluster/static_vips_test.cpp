@@ -243,7 +243,7 @@ TEST_CASE("a VIP loses its IPv6 address only when all of its backends are known 
     while (cluster.busy()) {
       cluster.advance(1, kStart, kWall);
       cluster.on_timer(kStart, kWall);
-      had_ipv6 = had_ipv6 && (cluster.view().vips().size() == 0 || has_ipv6_address(cluster));
+      had_ipv6 = had_ipv6 && (cluster.view().vips().empty() || has_ipv6_address(cluster));
     }
     return had_ipv6;
   };

@@ -4,6 +4,7 @@
 
 #include <doctest/doctest.h>
 
+#include "base/task_origin.hpp"
 #include "tests/support/lb_samples.hpp"
 
 namespace muster::lb {
@@ -30,7 +31,7 @@ AddressBook book() {
   Task external_task =
       task("db.external:5432-tcp-10.9.9.9:5432", {named("db.external", 5432)}, {"10.9.9.9:5432"});
   external_task.name = "db";
-  external_task.framework_name = "external";
+  external_task.framework_id = FrameworkId{std::string{kStaticVipFrameworkId}};
   external_task.addresses = {ip("10.9.9.9")};
   return AddressBook{{task_on_agent("shop", "10.0.0.1", "172.17.0.2"),
                       task_on_agent("other", "10.0.0.2", "172.17.0.2", {}, "10.0.0.2:31000"),
