@@ -114,8 +114,11 @@ def test_large_services_have_all_backends_and_cause_no_events(site):
 
 
 def test_records_above_the_limit_are_cut_stably_and_reported(site):
-    site.knot(address_records("many.example", pods(1100)))
+    server = site.knot(address_records("many.example", pods(1000)))
     site.node.start(entry("many.example:7000"))
+    site.wait_for(pods(1000))
+    assert "1000" not in site.problem()
+    server.set_records(address_records("many.example", pods(1001)))
     site.wait_for_problem("many.example", "1000")
     assert site.active() == pods(1000)
 

@@ -28,6 +28,7 @@
 #include "dns/core/catalog.hpp"
 #include "dns/core/forwarder.hpp"
 #include "dns/core/upstream_stream.hpp"
+#include "dns/io/backend_lookup.hpp"
 #include "dns/io/relay.hpp"
 #include "dns/io/tcp_connections.hpp"
 #include "edge/core/empty_apps.hpp"
@@ -94,6 +95,8 @@ constexpr Line kLines[] = {
      "direct return: the limit of addresses"},
     {"Nodes with tasks, per VIP address with direct return", lb::kMaxReturnNodes, 0,
      "direct return: the limit of nodes"},
+    {"SRV targets of a backend's name, and its addresses of each family", dns::kMaxSourceRecords, 0,
+     "test_records_above_the_limit_are_cut_stably_and_reported"},
     {"VIPs per task", cluster::kMaxVipsPerPort, 0,
      "a task has so many VIPs and no more, since all share the room for them"},
     {"Data of one task", cluster::kMaxTaskBytes, 0,
@@ -256,7 +259,12 @@ std::string all_tests() {
       text += read(file.path());
     }
   }
-  return std::regex_replace(text, std::regex{"\"\\s*\n\\s*\""}, "");
+  text = std::regex_replace(text, std::regex{"\"\\s*\n\\s*\""}, "");
+  for (const auto& file :
+       fs::recursive_directory_iterator{fs::path{testing::source_dir()} / "tests/e2e"}) {
+    if (file.path().extension() == ".py") text += read(file.path());
+  }
+  return text;
 }
 
 /// Rows whose limit is a constant private to config/vips.cpp, with that constant's name.
@@ -286,7 +294,8 @@ TEST_CASE("docs/reference/limits.md lists the limits in the code, and each has a
       const bool listed = cell.contains(format_count(limit)) || cell.contains(format_bytes(limit));
       CHECK((listed || limit == 0));
     }
-    CHECK(tests.contains('"' + std::string{line.test} + '"'));
+    const std::string test{line.test};
+    CHECK((tests.contains('"' + test + '"') || tests.contains("def " + test + '(')));
   }
   for (const auto& [row, constant] : kStaticVipRows) {
     CHECK(page[row] == format_count(static_vip_limit(constant)));
