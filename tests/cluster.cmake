@@ -41,7 +41,7 @@ muster_pytest("moving out: an entry takes over a VIP and a route in steps" e2e/s
   TIMED TIMEOUT 600)
 muster_pytest("moving out: saved backends serve for two minutes without DNS" e2e/static_vips/moving_out_test.py SELECT two_minutes
   LABELS e2e extended TIMEOUT 600)
-muster_pytest("moving out: one node, with TCP, UDP and both IP families" e2e/static_vips/joined_vip_test.py TIMEOUT 600)
+muster_pytest("moving out: one node, with TCP, UDP and both IP families" e2e/static_vips/joined_vip_test.py TIMED TIMEOUT 600)
 muster_pytest("moving out: two clusters are each other's standby" e2e/static_vips/two_clusters_test.py)
 muster_pytest("moving out: nodes of the last release" e2e/static_vips/joined_upgrade_test.py LABELS e2e extended)
 muster_pytest("moving out: Consul, and CoreDNS with a Kubernetes API server" e2e/static_vips/real_sources_test.py LABELS long sources
