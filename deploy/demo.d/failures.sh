@@ -200,7 +200,7 @@ show_status() {
   await_backends 1 web 5
   await_backends 1 search 3
   await_backends 1 echo 2
-  await_backends 1 shop 2
+  await_backends 1 shop 3  # two tasks, and the server outside Mesos
   await 30 "node 1 reports a problem" on 1 muster status
   await 15 "node 1 reports a problem with its networks" on 1 muster networks
   await 15 "node 1 serves no metrics" has_metrics
