@@ -30,7 +30,7 @@ struct LookupResult {
   HostAddresses addresses = {};  // empty if the lookup failed, or the name has no records
   std::chrono::seconds ttl{0};
   std::string error = {};       // set if `addresses` is empty
-  bool has_no_records = false;  // as opposed to a failure, which says nothing about the name
+  bool has_no_records = false;  // set by a negative response, but not by a failed lookup
   std::size_t omitted = 0;      // the records above a limit
 };
 

@@ -111,8 +111,8 @@ Result<api::Connections, AskError> NodeConnectionCounter::count(Duration limit) 
     if (is_unreachable_) break;
     auto sum = count_with(listed->tasks, limit);
     if (sum ? !is_idle(*sum) : sum.error().status != kHttpNotFound) return sum;
-    // A count can take seconds. A task may have started meanwhile, or ended before the daemon
-    // could remember its ID.
+    // A count can take seconds. During that time a task can start, or can end before the daemon has
+    // recorded its ID.
     const api::Tasks before = std::exchange(listed, reader_.fetch(limit))->tasks;
     if (listed && std::ranges::equal(before, listed->tasks, {}, &api::Task::id, &api::Task::id)) {
       return sum;

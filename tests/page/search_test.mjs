@@ -1,4 +1,4 @@
-// Users find what they look for, and the URL restores their view.
+// The page's filters, and the restoration of a view from its URL.
 
 import assert from 'node:assert/strict';
 import {test} from 'node:test';

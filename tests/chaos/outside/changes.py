@@ -161,6 +161,6 @@ class Changes:
         def has_senders() -> bool:
             return any(one.role is Role.SENDER and one.task and one.task.node == self._cluster.lost_node for one in self._cluster.traffic.open_connections())
 
-        wait_until(lambda: not has_senders(), "the lost node's senders are reset, or give up")
+        wait_until(lambda: not has_senders(), "the lost node's senders are reset or time out")
         self._log(f"rebooting node {self._cluster.lost_node}")
         self._cluster.reboot_lost_node()

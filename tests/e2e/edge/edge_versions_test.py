@@ -1,4 +1,4 @@
-"""Behavior that must not depend on HAProxy's version: clients that give up early, and the verification of instances' certificates."""
+"""Behavior that must not depend on HAProxy's version: clients that disconnect early, and the verification of instances' certificates."""
 
 import contextlib
 import socket

@@ -21,7 +21,7 @@ WEB = app(labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": HOST})
 
 
 def entry(percent):
-    """The route has no percentage of its own."""
+    """The entry's labels set no percentage for the route."""
     return (f'[[vip]]\nname = "web:80"\nframework = "marathon"\nbackends = {[f"{address}:{port}" for address, port in PODS]}\n'
             f'canary_percent = {percent}\nlabels = {{HAPROXY_GROUP = "external", HAPROXY_0_VHOST = "{HOST}"}}\n')
 
