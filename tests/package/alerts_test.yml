@@ -402,7 +402,7 @@ tests:
       - {series: 'muster_app_vip_info{job="nodes",instance="n1",app="/web",name="web.marathon"}', values: '1x30'}
       - {series: 'muster_vip_without_backends{job="nodes",instance="n1",name="web.marathon:80"}', values: '_ 1x29'}
     promql_expr_test:  # the alert fires for 27 minutes, or for 28 with the left-open ranges of Prometheus 3
-      - expr: clamp_max(sum by (alertname, app, name) (count_over_time(ALERTS{alertstate="firing", severity="critical", alertname!="MusterNotScraped"}[1h])), 27)
+      - expr: clamp_max(sum by (alertname, app, name) (count_over_time(ALERTS{alertstate="firing", severity="critical", alertname!="MusterNotScraped"}[1h])) <= 28, 27)
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="MusterVipWithoutBackends",name="web.marathon:80"}', value: 27}
