@@ -77,7 +77,7 @@ foreach(kernel ${kernels})
     "MUSTER_DAMAGES=12 ${pytest} -k 'own_objects or edited or notrack_in_output or drop_in_forward or unreachable_backends' e2e/daemon/damage_test.py")
   muster_vm_test("the rules of direct return" ${kernel} "vm;long" "${pytest} e2e/routing/relay_test.py")
   muster_vm_test("direct return for IPv6, and its resets" ${kernel} "vm;long"
-    "${pytest} e2e/routing/relay_ipv6_test.py e2e/routing/task_node_failure_test.py")
+    "${pytest} e2e/routing/relay_ipv6_test.py e2e/routing/reused_ports_test.py e2e/routing/task_node_failure_test.py")
   muster_vm_test("the firewall evaluator agrees with real packets" ${kernel} "vm;long" "'$<TARGET_FILE:firewall_test>' -nc")
   muster_vm_test("all network tests" ${kernel} "vm;long" "${pytest} ${files}")
 endforeach()

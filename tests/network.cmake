@@ -35,6 +35,7 @@ muster_pytest("network: the documented FRR router, local settings and link-local
 muster_pytest("direct return: the tunnel, its filter, repairs and changes of mode" e2e/routing/relay_test.py LABELS e2e extended TIMEOUT 900)
 muster_pytest("direct return: IPv6" e2e/routing/relay_ipv6_test.py LABELS e2e extended TIMEOUT 900)
 muster_pytest("direct return: connections survive changes of their app" e2e/routing/app_changes_test.py LABELS e2e extended TIMEOUT 900)
+muster_pytest("direct return: old conntrack entries do not capture reused ports" e2e/routing/reused_ports_test.py LABELS e2e extended TIMEOUT 900)
 muster_pytest("direct return: the commands show the mode and name each fault" e2e/routing/relay_diagnosis_test.py LABELS e2e extended TIMEOUT 900)
 muster_pytest("network: outside clients lose only their connections to a dead node" e2e/routing/task_node_failure_test.py
   LABELS extended TIMEOUT 600)

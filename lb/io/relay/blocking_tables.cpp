@@ -28,8 +28,8 @@ class HoldingTable : private ReturnWriter {
     elements.reserve(addresses.size());
     for (const IpAddress& address : addresses)
       elements.push_back({nftables::Fields{}.address(address), std::nullopt});
-    nftables::write_elements(out_, socket_, {name_, v4_ ? Family::v4 : Family::v6, "held"},
-                             false, elements);
+    nftables::write_elements(out_, socket_, {name_, v4_ ? Family::v4 : Family::v6, "held"}, false,
+                             elements);
     hook("hold", NF_INET_PRE_ROUTING, "filter", kRelayPriority);
     rule("hold", [this] {
       match_name(NFT_META_IIFNAME, kReturnDevice);

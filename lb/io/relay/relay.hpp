@@ -105,6 +105,7 @@ class Relay {
   ReturnTunnel tunnel_;
   ByFamily<ReturnTableReconciler> tables_;
   std::optional<ByFamily<RuleSettings>> host_;  // only the settings that describe the host
+  std::set<std::uint32_t> refresh_times_;       // only grows, because a read can miss a policy
   std::uint32_t mtu_ = 0;
   bool has_client_route_ = true;
   bool has_ipv6_modules_ = false;

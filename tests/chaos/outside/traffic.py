@@ -25,8 +25,6 @@ RESET_ERRORS = errno.ECONNRESET, errno.EPIPE, errno.ENOTCONN, errno.ECONNABORTED
 FIRST_PORT = 10_000  # below the kernel's ephemeral ports
 RESPONSE_BYTES = {Role.REQUEST: 100, Role.LATE_READER: 60_000}
 LATE_READER_BUFFER_BYTES, SERVER_SEND_BUFFER_BYTES = 8_000, 200_000
-# With a window above 64 kB, a node can take a reused port's packets for those of a closed connection. ADR 020 lists that limit.
-SERVER_RECEIVE_BUFFER_BYTES = 16_000
 CONCURRENT_SAMPLES = 10
 
 REQUEST_INTERVAL = 0.15  # seconds
@@ -86,7 +84,6 @@ class Traffic(EventLoop):
         with host.entered():
             listener = socket.create_server(("", task.port), family=socket.AF_INET6, dualstack_ipv6=True, backlog=1024)
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SERVER_SEND_BUFFER_BYTES)
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, SERVER_RECEIVE_BUFFER_BYTES)
         listener.setblocking(False)
         self._listeners[task] = listener
         self._loop.call_soon_threadsafe(self._loop.add_reader, listener, self._accept, task)
