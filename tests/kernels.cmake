@@ -30,7 +30,7 @@ foreach(kernel debian12 debian13)
 endforeach()
 
 # The main scenarios, and every scenario that needs IPVS.
-set(main_scenarios "*contract*,a*forwarded*and*a*local*,what*has*no*backend*,refused*connections*are*counted*,udp*and*IPv6*,least_connections:*new*,canary:*three*")
+set(main_scenarios "*contract*,a*forwarded*and*a*local*,what*has*no*backend*,refused*connections*are*counted*,udp*and*IPv6*,least_connections:*new*,canary:*three*,canary:*split*")
 set(ipvs_scenarios "*ipvs*,*IPVS*,from*one*driver*,auto*takes*,what*the*kernel*refuses*,the*preflight*")
 muster_vm_test("ipvs, main scenarios" debian12 vm "${ipvs} MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},${ipvs_scenarios}'")
 muster_vm_test("ipvs, a lost zone" debian12 "vm;long" "${ipvs} ${pytest} e2e/cluster/zones_test.py -k reachable")

@@ -11,6 +11,8 @@ std::string_view set_suffix(Kind kind) {
       return "vips";
     case Kind::refused:
       return "refused";
+    case Kind::paused:
+      return "paused";
     case Kind::addresses:
       return "addresses";
     case Kind::hairpin:

@@ -19,6 +19,7 @@ namespace muster::lb::ipset {
 enum class Kind : std::uint8_t {
   vips,       // VIPs that accept new connections
   refused,    // VIPs that reject connections immediately
+  paused,     // VIPs whose SYNs are dropped while IPVS changes their scheduler
   addresses,  // the VIP range, and VIP addresses outside it
   hairpin,    // local backends, which may be balanced to themselves
   bridges     // bridges whose traffic bypasses iptables

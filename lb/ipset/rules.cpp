@@ -37,10 +37,16 @@ std::vector<Table> tables(const FamilyRules& wanted, bool dry_run) {
   const std::string refuse = chain_prefix + "REFUSE";
   const std::string balanced = " -m ipvs --ipvs --vdir ORIGINAL --vmethod MASQ";
   const std::string is_new = " -m conntrack --ctstate NEW";
+  // The nat table cannot drop, and `filter` sees outgoing packets only after IPVS. A paused VIP is
+  // therefore translated to a port of the unused address, at which `filter` drops.
+  const std::string pause_port = "65535";
+  const std::string pause_endpoint =
+      (wanted.v6 ? "[" + wanted.unused_address + "]:" : wanted.unused_address + ":") + pause_port;
 
   Table nat{.name = "nat", .chain = keep, .chain_rules = {}, .entry_rules = {}};
   nat.chain_rules = {
       in_set("refused", "dst,dst") + " -j DNAT --to-destination " + wanted.unused_address,
+      " -p tcp" + in_set("paused", "dst,dst") + " -j DNAT --to-destination " + pause_endpoint,
       " -j ACCEPT"};
   nat.entry_rules = {{"PREROUTING", in_set("addresses", "dst") + " -j " + keep},
                      {"OUTPUT", in_set("addresses", "dst") + " -j " + keep},
@@ -50,6 +56,7 @@ std::vector<Table> tables(const FamilyRules& wanted, bool dry_run) {
   Table filter{.name = "filter", .chain = refuse, .chain_rules = {}, .entry_rules = {}};
   filter.chain_rules = {
       in_set("vips", "dst,dst") + (wanted.accept.empty() ? " -j RETURN" : " -j ACCEPT"),
+      " -p tcp --dport " + pause_port + " -m conntrack ! --ctorigdstport " + pause_port + " -j DROP",
       " -p tcp -j REJECT --reject-with tcp-reset",
       std::string{" -j REJECT --reject-with "} +
           (wanted.v6 ? "icmp6-port-unreachable" : "icmp-port-unreachable")};

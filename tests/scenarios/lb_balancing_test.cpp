@@ -243,6 +243,29 @@ TEST_CASE("canary: three tasks receive their percentage, although the main app i
   }
 }
 
+TEST_CASE("canary: no connection fails when a split starts or ends") {
+  MUSTER_NEEDS_NETNS();
+  const Topology net;
+  const auto servers = serve_all(net);
+  Node node{net.node};
+  node.allocate(allocation("web.marathon", "11.0.0.1", "fd01:c::1"));
+  node.add(with_policy(1, {}));
+  const Task canary = as_canary(with_policy(2, {}), 50);
+  for (const Netns* client : {&net.node, &net.client}) {
+    for (const char* vip : {kVip4, kVip6}) {
+      Load load{*client, at(vip)};
+      // IPVS changes its scheduler at each step, and a client that waits misses the next step.
+      for (const bool is_split : {true, false, true, false}) {
+        const long connected = load.good();
+        REQUIRE(eventually([&] { return load.good() > connected; }));
+        is_split ? node.add(canary) : node.remove(canary);
+      }
+      load.stop();
+      CHECK_MESSAGE(load.bad() == 0, std::string{vip} << ": error " << load.error());
+    }
+  }
+}
+
 TEST_CASE("canary: a standby takes over from the only task without a failed connection") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPVS("SYN failover");

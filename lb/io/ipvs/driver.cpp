@@ -89,6 +89,7 @@ class IpvsDriver final : public Driver {
   ipvs::Edits before(const ipvs::Wish& wish, bool reset) const;
   ipvs::Edits after(const ipvs::Wish& wish) const;
   Result<void> balance(const ipvs::Wish& wish, bool reset);
+  Result<void> commit(std::vector<ipvs::Change> changes);
   void save_final_counts(const std::vector<ipvs::Change>& changes);
   void merge_final_counts(KernelState& state);
   void note_drains(const std::vector<ipvs::Change>& changes);
@@ -479,6 +480,24 @@ void IpvsDriver::note_drains(const std::vector<ipvs::Change>& changes) {
   }
 }
 
+/// While the kernel changes a service's scheduler, it refuses new connections for an RCU grace
+/// period. The guard drops their SYNs instead, so that the clients retransmit them.
+Result<void> IpvsDriver::commit(std::vector<ipvs::Change> changes) {
+  const auto needs_pause = [](const ipvs::Change& change) {
+    return change.kind == Kind::set_service && change.vip.protocol == Protocol::tcp;
+  };
+  for (const ipvs::Change& change : changes) {
+    if (!needs_pause(change)) continue;
+    // The update matters more than the pause, and a pause that stays expires.
+    (void)guard_->set_paused(change.vip, true);
+    const auto done = ipvs_->commit({change});
+    (void)guard_->set_paused(change.vip, false);
+    if (!done) return done;
+  }
+  std::erase_if(changes, needs_pause);
+  return ipvs_->commit(changes);
+}
+
 Result<void> IpvsDriver::balance(const Wish& wish, bool reset) {
   std::vector<ipvs::Change> changes;
   const auto plan = [&](const Vip& vip, const Applied& applied) {
@@ -501,7 +520,7 @@ Result<void> IpvsDriver::balance(const Wish& wish, bool reset) {
   }
   if (changes.empty()) return {};
   save_final_counts(changes);
-  const auto done = ipvs_->commit(changes);
+  const auto done = commit(changes);
   if (!done) {
     detail_ = ipvs_->detail();
     return done;

@@ -18,10 +18,14 @@
 namespace muster::lb::ipvs {
 namespace {
 
-constexpr unsigned kGuardVersion = 4;
+constexpr unsigned kGuardVersion = 5;
 
 /// A client repeats its SYN after a second.
 constexpr std::uint32_t kSynSentSeconds = 1;
+
+/// Ends the pause of a VIP if the daemon cannot. muster-ipset uses the same time.
+constexpr std::uint64_t kPauseMilliseconds = 3'000;
+constexpr std::uint32_t kMaxPausedVips = 1'024;
 
 // IPVS itself takes packets at 99 of the input hook and at -98 of the output hook
 // (ip_vs_core.c: NF_IP_PRI_NAT_SRC - 1, NF_IP_PRI_NAT_DST + 2).
@@ -64,6 +68,7 @@ class GuardWriter : private nft::VipTableWriter {
 
  private:
   static std::string vips(Protocol protocol) { return nft::set_name(nft::Set::vips, protocol); }
+  static std::string paused() { return nft::set_name(nft::Set::paused, Protocol::tcp); }
 
   void timeouts() {
     std::vector<FlowTimeout> tcp = extended_timeouts(Protocol::tcp);
@@ -78,6 +83,7 @@ class GuardWriter : private nft::VipTableWriter {
       set(vips(protocol), service_shape());
       set(nft::set_name(nft::Set::refused, protocol), service_shape());
     }
+    dynamic_set(paused(), service_shape(), kPauseMilliseconds, kMaxPausedVips);
     set(kAddressesSet, {.key_type = address_type(), .key_size = address_size()});
     set(nft::kHairpinSet,
         {.key_type = nft::concat(address_type(), address_type()), .key_size = 2 * address_size()});
@@ -135,6 +141,11 @@ class GuardWriter : private nft::VipTableWriter {
         jump(NFT_GOTO, "refuse");
       });
     }
+    rule("refused", [this] {
+      load_service(Protocol::tcp);
+      must_be_in(paused());
+      end(NF_DROP);
+    });
     at("refused_input", NF_INET_LOCAL_IN, kRefusedInput, "refused");
     at("refused_output", NF_INET_LOCAL_OUT, kRefusedOutput, "refused");
   }

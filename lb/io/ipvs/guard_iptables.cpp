@@ -81,6 +81,7 @@ class IptablesGuard final : public Guard {
   void stop_repairs() override { rules_->stop(); }
   bool vips_set_admits() const noexcept override { return true; }
   Result<void> write(bool reset, const Edits& edits, const GuardSets& current) override;
+  Result<void> set_paused(const Vip& vip, bool is_paused) override;
   Result<void> read(Known& known) override;
   void adopt(const GuardSets& sets) override;
   Result<std::size_t> publish_bridges(netlink::Socket& routes) override;
@@ -214,6 +215,12 @@ void IptablesGuard::update_sizes(const Edits& edits, const GuardSets& current) {
     const IpAddress& address = put != nullptr ? put->address : drop->address;
     adjust(Kind::hairpin, address.family(), put != nullptr, current.hairpin.contains(address));
   }
+}
+
+Result<void> IptablesGuard::set_paused(const Vip& vip, bool is_paused) {
+  ipset::Edits edits;
+  edits.change(is_paused, Kind::paused, vip);
+  return send(edits);
 }
 
 Result<void> IptablesGuard::read(Known& known) {

@@ -93,6 +93,7 @@ class NftGuard final : public Guard {
   void watch(Monitor& monitor) override { monitor_ = &monitor; }
   bool vips_set_admits() const noexcept override { return false; }
   Result<void> write(bool reset, const Edits& edits, const GuardSets& current) override;
+  Result<void> set_paused(const Vip& vip, bool is_paused) override;
   Result<void> read(Known& known) override;
   Result<std::size_t> publish_bridges(netlink::Socket& routes) override;
   std::string detail() const override { return detail_; }
@@ -189,6 +190,15 @@ Result<void> NftGuard::write(bool reset, const Edits& edits, const GuardSets& /*
                         : nft::commit_unnoticed(*nft_, out, *monitor_);
   detail_ = nft_->detail();
   return done;
+}
+
+Result<void> NftGuard::set_paused(const Vip& vip, bool is_paused) {
+  nft::KeyChanges changes;
+  (is_paused ? changes.added : changes.removed).push_back(vip);
+  netlink::Writer out;
+  nft::begin_batch(out, nft_->next_sequence());
+  nft::write_vips(out, *nft_, layout_.table, nft::Set::paused, changes);
+  return nft::commit(*nft_, out);
 }
 
 Result<std::size_t> NftGuard::publish_bridges(netlink::Socket& routes) {

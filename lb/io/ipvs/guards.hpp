@@ -51,6 +51,8 @@ class Guard {
   /// Applies `edits` to the sets, which contain `current`. With `reset`, it rebuilds the guard from
   /// `edits` alone.
   virtual Result<void> write(bool reset, const Edits& edits, const GuardSets& current) = 0;
+  /// Starts or stops dropping the SYNs to a TCP VIP. A pause ends by itself after three seconds.
+  virtual Result<void> set_paused(const Vip& vip, bool is_paused) = 0;
   /// Adds the set contents to `known`, with the number of families present and whether the guard is
   /// intact.
   virtual Result<void> read(Known& known) = 0;

@@ -230,7 +230,7 @@ std::string affinity_name(Protocol protocol) {
 }
 
 std::string set_name(Set set, Protocol protocol) {
-  constexpr std::array kPrefixes{"vips_", "slots_", "refused_", "used_"};
+  constexpr std::array kPrefixes{"vips_", "slots_", "refused_", "paused_", "used_"};
   return kPrefixes[static_cast<std::size_t>(set)] + std::string{to_string(protocol)};
 }
 

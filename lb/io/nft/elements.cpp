@@ -31,7 +31,7 @@ struct Changes {
   }
   SetChanges& hairpin(Family family) { return hairpins[static_cast<std::size_t>(family)]; }
 
-  std::array<std::array<std::array<SetChanges, 3>, 2>, 2> sets;
+  std::array<std::array<std::array<SetChanges, 4>, 2>, 2> sets;
   std::array<SetChanges, 2> hairpins;
 };
 

@@ -24,7 +24,7 @@ inline constexpr unsigned kSchemaVersion = 7;
 
 /// Each protocol has these sets. Packets fill `used`: it contains a VIP for kUsedTimeout after each
 /// new connection.
-enum class Set : std::uint8_t { vips, slots, refused, used };
+enum class Set : std::uint8_t { vips, slots, refused, paused, used };
 inline constexpr std::chrono::milliseconds kUsedTimeout = std::chrono::hours{1};
 std::string set_name(Set set, Protocol protocol);
 std::string classes_name(Protocol protocol);
