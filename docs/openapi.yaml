@@ -2792,7 +2792,7 @@ components:
                 description: New connections per second, averaged over 10 seconds, or over up to two minutes at low rates.
                 type: number
               failed_per_second:
-                description: Connections that were refused or got no response for a second, or failed ingress requests, per second, averaged over 5 seconds.
+                description: Connections that were refused or whose first retransmission got no response, or failed ingress requests, per second, averaged over 5 seconds.
                 type: number
               nodes:
                 description: Addresses of the nodes where the connections originate.

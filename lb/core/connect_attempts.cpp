@@ -17,13 +17,13 @@ bool ConnectAttempts::record(const Syn& syn, TimePoint now) {
   const auto known = attempts_.extract(key);
   const bool is_known = known && known.mapped().expires > now;
   const Attempt previous = is_known ? known.mapped() : Attempt{};
-  const bool may_fail_over = !is_known && syn.next_backend && syn.next_backend != syn.backend;
-  if (!previous.has_failed && !may_fail_over) count_failure(syn);
-  if (is_known || (syn.next_backend && has_room)) {
+  const bool is_first_retry = !is_known && syn.is_retransmitted;
+  if (!previous.has_failed && !is_first_retry) count_failure(syn);
+  if (is_known || (syn.is_retransmitted && has_room)) {
     attempts_.emplace(
-        key, Attempt{.expires = now + (syn.next_backend ? kReportTimeout : kBackoffTimeout),
-                     .has_entry = syn.next_backend.has_value(),
-                     .has_failed = !may_fail_over});
+        key, Attempt{.expires = now + (syn.is_retransmitted ? kReportTimeout : kBackoffTimeout),
+                     .has_entry = syn.is_retransmitted,
+                     .has_failed = !is_first_retry});
   }
   return is_known && !previous.has_entry;
 }

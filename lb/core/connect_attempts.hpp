@@ -3,7 +3,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <utility>
 
 #include "base/endpoint.hpp"
@@ -28,16 +27,15 @@ class ConnectAttempts {
   struct Syn {
     Endpoint client;
     Vip vip;
-    Endpoint backend;
-    /// The backend of the retransmission that has replaced this SYN's entry. Unset if the backend
-    /// has refused the SYN, or if the entry has expired before any retransmission.
-    std::optional<Endpoint> next_backend = {};
+    /// A retransmission has replaced this SYN's entry. False if the backend has refused the SYN, or
+    /// if the entry has expired before any retransmission.
+    bool is_retransmitted = false;
   };
 
-  /// Returns true if `syn` is a retransmission that no earlier `next_backend` has announced.
+  /// Returns true if `syn` is a retransmission that no earlier report has announced.
   bool record(const Syn& syn, TimePoint now);
   /// Returns the connections that have failed since the previous call. A connection whose first
-  /// retransmission reaches another backend has not failed.
+  /// retransmission is answered has not failed.
   ConnectionsByClient take_failed() { return std::exchange(failed_, {}); }
 
  private:

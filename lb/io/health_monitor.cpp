@@ -17,7 +17,7 @@ void HealthMonitor::record_failures(const std::vector<Unanswered>& connections,
     context_.shared.metrics.unanswered.Increment();
     context_.count_failure(vip);
     if (next_backend) ++retransmissions[vip][*next_backend];
-    if (client && attempts_.record({*client, vip, backend, next_backend}, now)) {
+    if (client && attempts_.record({*client, vip, next_backend.has_value()}, now)) {
       ++retransmissions[vip][backend];
     }
     if (Clock::now() - now >= kSlice) continue;  // a sample is enough during a flood

@@ -205,8 +205,8 @@ struct ForwardOutcome {
 struct Unanswered {
   Vip vip;
   Endpoint backend;
-  // These two are known only in the host's namespace. See ConnectAttempts::Syn.
-  std::optional<Endpoint> client = {};
+  std::optional<Endpoint> client = {};  // known only in the host's namespace, like the next field
+  /// The backend of the retransmission that has replaced this SYN's conntrack entry.
   std::optional<Endpoint> next_backend = {};
 };
 

@@ -1,5 +1,6 @@
 """Connection counts, the service map and the recent changes during failures."""
 
+import contextlib
 import json
 import time
 
@@ -27,21 +28,40 @@ def cluster():
         yield cluster
 
 
-def test_retransmitted_syns_are_one_failing_connection(cluster):
+@contextlib.contextmanager
+def dropping_syns(cluster, condition=""):
+    """Drops another node's SYNs at the task's host. Yields that node and its view of the VIP."""
     cluster.wait_for_backends(1)
     host = int(cluster.get(1, "/v1/tasks?app=web")[0]["agent_addresses"][0].rsplit(".", 1)[1])
     node = next(node for node in cluster.nodes if node != host)
     vip = cluster.get(node, "/v1/vips")[0]
     drop = "add table ip test; add chain ip test input { type filter hook input priority 0; }; " \
-           f"add rule ip test input tcp dport {vip['backend'][0]['port']} ip saddr 10.66.0.{node} drop"
+           f"add rule ip test input tcp dport {vip['backend'][0]['port']} ip saddr 10.66.0.{node} tcp flags syn {condition} drop"
     cluster.run(host, "nft", drop, check=True)
     try:
-        with cluster.background(node, "python3", "-c", CLIENT, vip["address"].rsplit(":", 1)[0]) as client:
-            wait_until(lambda: any(call["failed_per_second"] > 0 for call in cluster.get(node, "/v1/calls")["calls"]),
-                       "the service map shows the failures", interval=0.5)
-            client.wait()
+        yield node, vip
     finally:
         cluster.run(host, "nft", "delete table ip test")
+
+
+def has_failing_calls(cluster, node):
+    return any(call["failed_per_second"] > 0 for call in cluster.get(node, "/v1/calls")["calls"])
+
+
+def test_connection_that_loses_one_syn_is_not_failing(cluster):
+    with dropping_syns(cluster, "numgen inc mod 2 == 0") as (node, vip):
+        assert not has_failing_calls(cluster, node)  # starts the service map
+        cluster.run(node, "curl", "-sf", f"http://{vip['address']}/", check=True)
+    wait_until(lambda: cluster.metric(node, "muster_lb_unanswered_connections_total") == 1, "the daemon notices the lost SYN")
+    for _ in range(5):
+        time.sleep(0.5)
+        assert not has_failing_calls(cluster, node)
+
+
+def test_retransmitted_syns_are_one_failing_connection(cluster):
+    with dropping_syns(cluster) as (node, vip), cluster.background(node, "python3", "-c", CLIENT, vip["address"].rsplit(":", 1)[0]) as client:
+        wait_until(lambda: has_failing_calls(cluster, node), "the service map shows the failures", interval=0.5)
+        client.wait()
     assert cluster.metric(node, "muster_lb_unanswered_connections_total") >= 2 * CONNECTIONS
 
     def counted():
