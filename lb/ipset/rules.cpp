@@ -56,7 +56,8 @@ std::vector<Table> tables(const FamilyRules& wanted, bool dry_run) {
   Table filter{.name = "filter", .chain = refuse, .chain_rules = {}, .entry_rules = {}};
   filter.chain_rules = {
       in_set("vips", "dst,dst") + (wanted.accept.empty() ? " -j RETURN" : " -j ACCEPT"),
-      " -p tcp --dport " + pause_port + " -m conntrack ! --ctorigdstport " + pause_port + " -j DROP",
+      " -p tcp --dport " + pause_port + " -m conntrack ! --ctorigdstport " + pause_port +
+          " -j DROP",
       " -p tcp -j REJECT --reject-with tcp-reset",
       std::string{" -j REJECT --reject-with "} +
           (wanted.v6 ? "icmp6-port-unreachable" : "icmp-port-unreachable")};

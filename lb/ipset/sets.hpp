@@ -16,12 +16,12 @@ struct Kind {
   const char* type;
 };
 inline constexpr std::array kKinds{
-    Kind{"vips", "hash:ip,port"},       // VIPs that accept new connections
-    Kind{"refused", "hash:ip,port"},    // VIPs that reject connections immediately
+    Kind{"vips", "hash:ip,port"},              // VIPs that accept new connections
+    Kind{"refused", "hash:ip,port"},           // VIPs that reject connections immediately
     Kind{"paused", "hash:ip,port timeout 3"},  // VIPs whose SYNs are dropped
-    Kind{"addresses", "hash:net"},      // the VIP range, and VIP addresses outside it
-    Kind{"hairpin", "hash:net,net"},    // a local backend as both source and destination
-    Kind{"bridges", "hash:net,iface"},  // a bridge's subnet and its interface
+    Kind{"addresses", "hash:net"},             // the VIP range, and VIP addresses outside it
+    Kind{"hairpin", "hash:net,net"},           // a local backend as both source and destination
+    Kind{"bridges", "hash:net,iface"},         // a bridge's subnet and its interface
 };
 
 /// Returns `muster` or `muster6`, followed by `-try` for the temporary sets of a dry run.

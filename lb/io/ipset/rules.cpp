@@ -27,9 +27,9 @@ struct SetReferences {
   std::uint32_t rules;
 };
 constexpr std::array kExpectedReferences{
-    SetReferences{Kind::vips, 1}, SetReferences{Kind::refused, 1}, SetReferences{Kind::paused, 1},
-    SetReferences{Kind::addresses, 4}, SetReferences{Kind::hairpin, 1},
-    SetReferences{Kind::bridges, 1}};
+    SetReferences{Kind::vips, 1},    SetReferences{Kind::refused, 1},
+    SetReferences{Kind::paused, 1},  SetReferences{Kind::addresses, 4},
+    SetReferences{Kind::hairpin, 1}, SetReferences{Kind::bridges, 1}};
 
 }  // namespace
 
