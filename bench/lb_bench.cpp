@@ -111,11 +111,11 @@ void time_changes(SoleProgrammer& programmer, int vips, int changes) {
   std::printf("change_p50_us %.2f change_p99_us %.2f ", p50, percentile(times, 99));
 }
 
-void time_reconcile(Driver& driver, Programmer& programmer) {
+void time_reconcile(DriverReader& reader, Programmer& programmer) {
   programmer.take_counts();
   const double before = cpu_micros();
   const auto began = Steady::now();
-  auto state = driver.read();
+  auto state = reader.read();
   if (!state) throw std::runtime_error{state.error().message()};
   const std::size_t differ = programmer.adopt(std::move(*state));
   settle(programmer);
@@ -125,14 +125,14 @@ void time_reconcile(Driver& driver, Programmer& programmer) {
 }
 
 int program(const std::string& name, int vips, int changes, const std::string& cgroup) {
-  auto made = make_driver(name);
-  if (!made) throw std::runtime_error{made.error().message()};
-  Driver& driver = **made;
   DriverConfig config;
   config.range_v4 = Prefix::parse("11.0.0.0/8");
   config.bpf_cgroup = cgroup;
-  const auto opened = driver.open(config);
-  if (!opened) throw std::runtime_error{opened.error().message() + ": " + driver.detail()};
+  const auto opened = open_driver(name, config);
+  if (!opened) {
+    throw std::runtime_error{opened.error().code.message() + ": " + opened.error().detail};
+  }
+  Driver& driver = *opened->driver;
   SoleProgrammer programmer{driver, Policy::random};
   ClusterDelta delta;
   delta.complete = true;
@@ -141,16 +141,16 @@ int program(const std::string& name, int vips, int changes, const std::string& c
   }
   for (int b = 0; b < kBackends; ++b) delta.tasks.push_back(added(dialled(b)));
   programmer.update(delta);
-  programmer.adopt(*driver.read());
+  programmer.adopt(*opened->reader->read());
   const double cpu = cpu_micros();
   const auto began = Steady::now();
   settle(programmer);
   std::printf("install_ms %.2f install_cpu_ms %.2f ", Micros{Steady::now() - began}.count() / 1e3,
               (cpu_micros() - cpu) / 1e3);
-  if (!driver.publish_routes(driver.find_sources())) throw std::runtime_error{driver.detail()};
+  if (!driver.publish_routes(driver.find_sources({}))) throw std::runtime_error{driver.detail()};
   if (changes > 0) {
     time_changes(programmer, vips, changes);
-    time_reconcile(driver, programmer);
+    time_reconcile(*opened->reader, programmer);
   }
   std::printf("vips %zu\n", programmer.applied().size());
   return 0;

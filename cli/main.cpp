@@ -113,20 +113,14 @@ cli::KernelView look_into_kernel(const Vip& vip, const std::string& name,
   const lb::DriverConfig config = config::driver_config(given);
   cli::KernelView view;
   // The bpf driver keeps the same tables as the nft driver.
-  const Result<std::unique_ptr<lb::Driver>> made =
-      name == "nft" || name == "bpf" ? lb::make_nft_vip_reader(config.table, vip)
-                                     : lb::make_driver(name, config.table, given.ipset_helper);
-  if (!made) {
-    view.problem = "cannot read the kernel state: " + made.error().message();
-    return view;
-  }
-  lb::Driver& driver = **made;
-  const auto opened = driver.open(config);
+  const auto opened = name == "nft" || name == "bpf"
+                          ? lb::open_nft_driver(config, nullptr, vip)
+                          : lb::open_driver(name, config, given.ipset_helper);
   if (!opened) {
-    view.problem = "cannot read the kernel state: " + opened.error().message();
+    view.problem = "cannot read the kernel state: " + opened.error().code.message();
     return view;
   }
-  const auto state = driver.read();
+  const auto state = opened->reader->read();
   if (!state) {
     view.problem = "cannot read the kernel state: " + state.error().message();
     return view;

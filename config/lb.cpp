@@ -4,6 +4,7 @@
 #include "config/readers.hpp"
 #include "config/values.hpp"
 #include "host/namespace_directories.hpp"
+#include "lb/core/driver_limits.hpp"
 #include "lb/core/netns.hpp"
 
 namespace muster::config {
@@ -63,7 +64,9 @@ void read_direct_return(Section& lb, Config::Lb& out) {
   if (!out.direct_return) return;
   if (out.outside.empty())
     lb.fail("direct_return", "false, unless lb.outside lists the clients' networks");
-  if (out.driver == "ipvs") lb.fail("direct_return", "false, unless lb.driver is nft, bpf or auto");
+  if (!lb::limits_of(out.driver).direct_return.empty()) {
+    lb.fail("direct_return", "false, unless lb.driver is nft, bpf or auto");
+  }
 }
 
 void read_algorithm(Section& section, Config::Lb& out) {

@@ -3,7 +3,7 @@ set_source_files_properties(unit/lb/forward_test.cpp unit/lb/ipvs_plan_test.cpp 
   PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 muster_test(lb_core_test LABEL unit
-  SOURCES unit/lb/calls_test.cpp unit/lb/connect_attempts_test.cpp unit/lb/range_conflicts_test.cpp unit/lb/forward_test.cpp unit/lb/ipset_protocol_test.cpp unit/lb/netns_test.cpp unit/lb/outliers_test.cpp unit/lb/plan_test.cpp unit/lb/slots_test.cpp unit/lb/slow_start_test.cpp unit/lb/probe_schedule_test.cpp unit/lb/vip_table_test.cpp
+  SOURCES unit/lb/calls_test.cpp unit/lb/connect_attempts_test.cpp unit/lb/driver_limits_test.cpp unit/lb/range_conflicts_test.cpp unit/lb/forward_test.cpp unit/lb/ipset_protocol_test.cpp unit/lb/netns_test.cpp unit/lb/outliers_test.cpp unit/lb/plan_test.cpp unit/lb/slots_test.cpp unit/lb/slow_start_test.cpp unit/lb/probe_schedule_test.cpp unit/lb/vip_table_test.cpp
     unit/lb/vip_outages_test.cpp unit/lb/burst_buffer_test.cpp unit/lb/direct_return_test.cpp unit/lb/read_scheduler_test.cpp unit/lb/read_scheduler_sim_test.cpp
     unit/lb/departed_tasks_test.cpp unit/lb/superseded_test.cpp unit/lb/canary_test.cpp unit/lb/least_connections_test.cpp unit/lb/least_connections_sim_test.cpp
   DEPENDS muster::lb::core)

@@ -61,9 +61,8 @@ void try_start(const Config& config, const std::function<void(const std::string&
   }
   if (!config.marathon.urls.empty())
     attempt([&] { (void)config::marathon_options(config.marathon); });
-  if (config.lb.enabled) {
-    const auto driver = lb::make_driver(config.lb.driver);
-    if (!driver) throw ConfigError{"lb.driver: " + driver.error().message()};
+  if (config.lb.enabled && !lb::is_driver_name(config.lb.driver)) {
+    throw ConfigError{"lb.driver: " + make_error_code(lb::Errc::bad_driver).message()};
   }
   if (!config.gossip.enabled) return;
   require_gossip_key(config);

@@ -18,6 +18,7 @@
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/lb/lb_module.hpp"
 #include "daemon/state/cluster_state.hpp"
+#include "lb/core/driver_limits.hpp"
 #include "lb/core/vip_table.hpp"
 
 namespace muster::daemon {
@@ -72,9 +73,9 @@ void DirectReturnModule::take_over_kernel() {
   // Without load balancing, the kernel state may belong to another daemon on this host.
   if (!lb_.is_running()) return;
   const bool is_enabled = runtime_.config.lb.direct_return;
-  if (is_enabled && lb_.balancer()->status().driver == "ipvs") {
-    obstacle_.cause =
-        "it needs the driver nft or bpf, which this kernel does not support; upgrade the kernel";
+  const std::string limit{lb::limits_of(lb_.balancer()->status().driver).direct_return};
+  if (is_enabled && !limit.empty()) {
+    obstacle_.cause = limit + ", which this kernel does not support; upgrade the kernel";
   }
   if (!is_enabled || !obstacle_.cause.empty()) {
     const auto removed = lb::relay::remove_from_kernel();

@@ -4,8 +4,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/io/nft/owned_table.hpp"
 #include "lb/io/balancer.hpp"
-#include "lb/io/driver_choice.hpp"
+#include "lb/io/bpf/pins.hpp"
+#include "lb/io/firewall/forward_accept.hpp"
+#include "lb/io/firewall/outside_clients.hpp"
+#include "lb/io/ipvs/cleanup.hpp"
 #include "lb/io/netns/namespaces.hpp"
 #include "lb/io/nft/driver.hpp"
 
@@ -40,20 +44,43 @@ void clean_up_in(const netns::Choice& choice, netns::Gate& gate, const std::stri
   for (const auto& [id, request] : choice.serve) {
     auto opened = gate.open(request);
     if (!opened || opened->verdict != netns::Verdict::good) continue;
-    const auto driver = make_nft_driver(table, netns::make_source(std::move(opened->sockets)));
-    const auto items = driver->cleanup();
+    const auto items = clean_up_nft(table, netns::make_source(std::move(opened->sockets)).get());
     if (!items) continue;
     for (const std::string& item : *items) removed.push_back(request.name + ": " + item);
   }
+}
+
+Result<std::vector<std::string>> clean_up_host(const std::string& table,
+                                               const std::string& helper) {
+  auto all = bpf::unpin(table);
+  if (!all) return all;
+  const auto rules = ForwardAccept{table}.remove();
+  if (!rules) return rules.error();
+  all->insert(all->end(), rules->begin(), rules->end());
+  const auto outside = reconcile_outside_clients(table, {});
+  if (!outside) return outside.error();
+  if (*outside > 0) all->push_back("nftables table " + table + "_outside");
+  auto socket = netlink::Socket::open(NETLINK_NETFILTER);
+  for (const std::string& name : {table + "_self_test", table + "_wake"}) {
+    const auto count = socket ? muster::nft::remove_tables(*socket, name) : std::size_t{0};
+    if (!count) return count.error();
+    if (*count > 0) all->push_back("nftables table " + name);
+  }
+  for (const bool is_nft : {true, false}) {
+    const auto gone =
+        is_nft ? clean_up_nft(table) : ipvs::cleanup({ipvs::guard_table(table), helper});
+    if (!gone) return gone.error();
+    all->insert(all->end(), gone->begin(), gone->end());
+  }
+  return all;
 }
 
 }  // namespace
 
 std::size_t present(const std::string& table) {
   std::size_t count = 0;
-  for (const char* name : {"nft", "ipvs"}) {
-    const auto found_count = (*make_driver(name, table))->present();
-    if (found_count) count += *found_count;
+  for (const auto& found : {count_nft_tables(table), ipvs::present({ipvs::guard_table(table)})}) {
+    if (found) count += *found;
   }
   return count;
 }
@@ -87,9 +114,7 @@ Result<std::vector<std::string>> cleanup(const std::string& table,
                                          const std::vector<std::string>& namespace_folders,
                                          const std::string& namespace_helper,
                                          const std::string& ipset_helper) {
-  auto driver = make_driver("auto", table, ipset_helper);
-  if (!driver) return driver.error();
-  auto removed = (*driver)->cleanup();
+  auto removed = clean_up_host(table, ipset_helper);
   if (!removed) return removed;
   if (!netns::FolderWatch{namespace_folders}.something_there()) return removed;
   const auto gate = netns::make_gate(namespace_folders, namespace_helper);

@@ -19,6 +19,7 @@
 #include "lb/core/burst_buffer.hpp"
 #include "lb/io/balancer.hpp"
 #include "lb/io/counter_reader.hpp"
+#include "lb/io/driver_handover.hpp"
 #include "lb/io/forward_rules.hpp"
 #include "lb/io/health_monitor.hpp"
 #include "lb/io/kernel.hpp"
@@ -29,8 +30,8 @@ namespace muster::lb {
 
 class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
  public:
-  Impl(asio::any_io_executor control, std::unique_ptr<Driver> driver,
-       const BalancerOptions& options, prometheus::Registry& registry);
+  Impl(asio::any_io_executor control, DriverOpener open_driver, const BalancerOptions& options,
+       prometheus::Registry& registry);
   ~Impl() {
     counters_->metrics()->on_scrape({});  // it may outlive the control executor
     worker_.join();
@@ -54,7 +55,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   void open_namespaces(const DriverConfig& config);
   Result<DriverConfig> driver_config();
   bool is_declared(const Vip& vip, const Endpoint& backend) const;
-  Result<Capabilities> open(const DriverConfig& config);
+  Result<void> open(const DriverConfig& config);
   void follow(const ClusterDelta& delta);
   void doubt_saved_state();
   void log_table_problems();
@@ -65,7 +66,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   void reselect(const std::vector<Vip>& vips, TimePoint now);
   bool advance(TimePoint now);
   void note_node(std::set<IpAddress> addresses);
-  void retire_others();
+  void remove_previous_driver();
   void export_state();
   bool is_probe(const Vip& vip) const {
     return reserved_.contains(vip) && !shared_.table.is_declared(vip);
@@ -82,6 +83,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   Shared shared_;
   prometheus::Registry& registry_;
   LimitWatch limits_;
+  DriverOpener open_driver_;
   Capabilities capabilities_;
   std::set<IpAddress> node_;  // this node's addresses
   std::set<Vip> reserved_;    // for the self-test
@@ -93,8 +95,6 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   bool work_posted_ = false;
   bool defers_tables_ = false;             // the kernel has none, and saved VIPs may follow
   std::optional<TimePoint> change_began_;  // first change not in the kernel yet
-  BackgroundJob retire_job_{control_};     // another driver's things are being looked at
-  bool retired_once_ = false;
   bool has_programmed_state_ = false;
 
   bool is_unconfirmed_ = false;  // from restore() until confirm()
@@ -109,13 +109,13 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   std::shared_ptr<CounterReader> counters_;
   std::shared_ptr<Namespaces> namespaces_;  // null: no folders are named
   std::unique_ptr<ForwardRules> forward_rules_;
+  std::optional<DriverHandover> handover_;  // set once the host's driver is open
 };
 
 /// The node's own namespace: what it does beside what every kernel does.
 class Balancer::Impl::Host final : public Kernel {
  public:
-  Host(Impl& owner, std::unique_ptr<Driver> driver)
-      : Kernel{owner.shared_, owner.worker_, std::move(driver), {}}, owner_{owner} {}
+  explicit Host(Impl& owner) : Kernel{owner.shared_, owner.worker_, {}}, owner_{owner} {}
 
  private:
   void work() override { owner_.work(Clock::now()); }

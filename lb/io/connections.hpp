@@ -50,7 +50,8 @@ std::vector<SlotCount> counts_of(const KernelState& state);
 class ConnectionGrowth {
  public:
   /// A slot that more than `patience` readings in a row have missed was gone, and begins at 0.
-  /// `removed` is the result of Driver::take_removed_counts(), called after `counts` were read.
+  /// `removed` is the result of DriverReader::take_removed_counts(), called after `counts` were
+  /// read.
   NewConnections update(std::vector<SlotCount> counts, std::uint8_t patience = 1,
                         std::vector<SlotCount> removed = {});
 
@@ -167,7 +168,7 @@ class ConnectionMetrics final : public prometheus::Collectable {
 
   /// Reads the open connections and their bytes if the metrics are in use, and returns true if it
   /// did. Call it on the thread of `counter`, after updating the counter.
-  bool read_traffic(ConnectionCounter& counter, Driver& driver);
+  bool read_traffic(ConnectionCounter& counter, DriverReader& driver);
   /// A backend refused a connection, or left it unanswered. Any thread.
   void note_failed(const Vip& vip);
 

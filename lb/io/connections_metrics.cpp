@@ -21,7 +21,7 @@ void ConnectionMetrics::show(std::shared_ptr<const ConnectionTotals> totals,
                 [this](const auto& entry) { return !totals_->vips.contains(entry.first); });
 }
 
-bool ConnectionMetrics::read_traffic(ConnectionCounter& counter, Driver& driver) {
+bool ConnectionMetrics::read_traffic(ConnectionCounter& counter, DriverReader& driver) {
   if (!is_watched()) return false;
   const auto is_vip = [&counter](const Vip& vip) { return counter.knows(vip); };
   auto traffic = reader_.read(is_vip, [&](TimePoint since) {

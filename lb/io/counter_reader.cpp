@@ -19,8 +19,9 @@ constexpr Duration kCounterTimeout{300};
 CounterReader::Totals CounterReader::read(Duration min_age) {
   if (Clock::now() - last_read_ < min_age) return nullptr;
   last_read_ = Clock::now();
-  auto counts = driver_.read_counts();
-  return counts ? counter_.update(std::move(*counts), driver_.take_removed_counts()) : nullptr;
+  DriverReader& reader = host_.reader();
+  auto counts = reader.read_counts();
+  return counts ? counter_.update(std::move(*counts), reader.take_removed_counts()) : nullptr;
 }
 
 void CounterReader::refresh() {

@@ -17,8 +17,8 @@ class CounterReader : public std::enable_shared_from_this<CounterReader> {
   using Statuses = std::vector<VipStatus>;
 
   /// `worker` has one thread, and is joined before this is destroyed.
-  CounterReader(Shared& shared, asio::thread_pool& worker, Driver& driver)
-      : shared_{shared}, worker_{worker}, driver_{driver} {}
+  CounterReader(Shared& shared, asio::thread_pool& worker, Kernel& host)
+      : shared_{shared}, worker_{worker}, host_{host} {}
 
   /// Starts a read, unless one is running or the last one is recent.
   void refresh();
@@ -40,7 +40,7 @@ class CounterReader : public std::enable_shared_from_this<CounterReader> {
 
   Shared& shared_;
   asio::thread_pool& worker_;
-  Driver& driver_;
+  Kernel& host_;
   std::shared_ptr<ConnectionMetrics> metrics_ = std::make_shared<ConnectionMetrics>();
   Totals totals_;
   std::shared_future<Totals> running_read_;

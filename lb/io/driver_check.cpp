@@ -7,6 +7,7 @@
 #include "base/io/netlink.hpp"
 #include "base/io/sysctl.hpp"
 #include "base/text.hpp"
+#include "lb/core/driver_limits.hpp"
 #include "lb/io/driver_choice.hpp"
 #include "lb/io/ipvs/messages.hpp"
 #include "lb/io/kernel/route_table.hpp"
@@ -132,14 +133,12 @@ std::vector<PreflightResult> check_driver(std::string_view name, const DriverCon
                                           const std::string& helper) {
   DriverConfig only = config;
   only.check_only = true;
-  const auto driver = make_driver(name, config.table, helper);
-  if (!driver) return {{Level::missing, driver.error().message(), "set lb.driver = \"auto\""}};
-  const auto opened = (*driver)->open(only);
-  if (!opened) {
-    const std::string detail = (*driver)->detail();
-    return {{Level::missing, detail.empty() ? std::string{"the driver cannot start"} : detail,
-             opened.error().message()}};
+  const auto driver = open_driver(name, only, helper);
+  if (!driver) {
+    const auto [code, detail] = driver.error();
+    return {{Level::missing, detail.empty() ? "the driver cannot start" : detail, code.message()}};
   }
+  const Capabilities* opened = &driver->capabilities;
   std::vector<PreflightResult> findings;
   findings.push_back(
       {Level::good, "driver " + opened->driver + " works on this kernel" +
@@ -149,7 +148,7 @@ std::vector<PreflightResult> check_driver(std::string_view name, const DriverCon
                         "upgrade the kernel, or keep driver ipvs (docs/reference/data-plane.md "
                         "lists the differences)"});
   }
-  if (opened->driver == "nft" && !opened->syn_failover) {
+  if (opened->driver == "nft" && !opened->syn_failover_missing.empty()) {
     findings.push_back({Level::advice, opened->syn_failover_missing,
                         "use a kernel that has this feature; without it, a connection "
                         "that is routed to a dead backend fails instead of being retried"});
@@ -161,11 +160,9 @@ std::vector<PreflightResult> check_driver(std::string_view name, const DriverCon
                             ? "run `sysctl -w net.netfilter.nf_conntrack_events=1`"
                             : "use a kernel that has this feature"});
   }
-  if (opened->driver == "ipvs") {
-    check_ipvs_schedulers(config, findings);
-    findings.push_back({Level::advice,
-                        "IPVS expires a connection 60 s after the client half-closes it, so a "
-                        "later response is lost; this timeout is not configurable",
+  if (opened->driver == "ipvs") check_ipvs_schedulers(config, findings);
+  if (const auto limit = limits_of(opened->driver).late_responses; !limit.empty()) {
+    findings.push_back({Level::advice, std::string{limit},
                         "set lb.driver = \"nft\" if clients half-close connections"});
   }
   for (const auto& range : {config.range_v4, config.range_v6}) {

@@ -1,7 +1,5 @@
 #pragma once
 
-#include <cstdint>
-#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,15 +12,12 @@ namespace muster::lb {
 /// `auto` (nft, or ipvs where the kernel is too old for that), `ipvs`, `nft` or `bpf`.
 bool is_driver_name(std::string_view name) noexcept;
 
-/// The driver of that name; its open() says whether this kernel can.
-///
-/// If the other driver has served before, it goes on serving until this one has all of the
-/// cluster's state in place, and is removed then: no connection notices. Connections that stand
-/// stay: IPVS's services wait for theirs to end. `helper`: where muster-ipset listens. Errors:
-/// Errc::bad_driver; of its open() also Errc::range_taken.
-Result<std::unique_ptr<Driver>> make_driver(std::string_view name,
-                                            const std::string& table = "muster",
-                                            const std::string& helper = std::string{kIpsetHelper});
+/// Opens a driver in the host's kernel. `helper` is the socket of muster-ipset. Errors: those of
+/// the driver, Errc::bad_driver and Errc::range_taken.
+OpenResult open_driver(std::string_view name, const DriverConfig& config,
+                       const std::string& helper = std::string{kIpsetHelper});
+/// Binds the arguments of open_driver() for a Balancer.
+DriverOpener driver_opener(std::string name, std::string helper = std::string{kIpsetHelper});
 
 /// What this kernel and namespace have for the driver of that name (auto: for the one it would
 /// take), and what would mend what they have not. Leaves nothing behind. A driver works if nothing

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "lb/io/firewall/outside_clients.hpp"
 
 namespace muster::lb {
 namespace {
@@ -46,11 +47,29 @@ void ForwardRules::reconcile(bool force) {
   due_.reset();
   last_run_ = Clock::now();
   job_.start(
-      context_.worker,
-      [&driver = context_.host.driver(), acceptance = std::move(acceptance)] {
-        return driver.keep_forward(acceptance);
-      },
+      context_.worker, [this, acceptance] { return update_firewalls(acceptance); },
       [this](const Result<ForwardOutcome>& outcome) { on_reconciled(outcome); });
+}
+
+/// Runs on the worker.
+Result<ForwardOutcome> ForwardRules::update_firewalls(const forward::Acceptance& acceptance) {
+  if (!context_.host.is_host_kernel()) return ForwardOutcome{};
+  const auto outside = reconcile_outside_clients(context_.shared.options.table, acceptance.outside);
+  auto own = context_.host.reader().keep_own_forward(acceptance);
+  const auto others = accept_rules_.keep(acceptance);
+  // A driver with its own rules may run without nf_tables, so only its own error counts.
+  auto outcome = own.value_or(others);
+  if (!outcome) return outcome;
+  if (!outside) outcome->outside_error = outside.error();
+  if (!own || !others) return outcome;
+  outcome->changed += others->changed;
+  for (const auto list :
+       {&ForwardOutcome::standing, &ForwardOutcome::dropping, &ForwardOutcome::refused}) {
+    for (const std::string& chain : (*others).*list) {
+      if (!std::ranges::contains((*outcome).*list, chain)) ((*outcome).*list).push_back(chain);
+    }
+  }
+  return outcome;
 }
 
 void ForwardRules::schedule() {

@@ -9,6 +9,7 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "base/io/background_job.hpp"
+#include "lb/io/firewall/forward_accept.hpp"
 #include "lb/io/kernel.hpp"
 
 namespace muster::lb {
@@ -40,10 +41,12 @@ class ForwardRules {
   const std::string& outside_error() const noexcept { return outside_error_; }
 
  private:
+  Result<ForwardOutcome> update_firewalls(const forward::Acceptance& acceptance);
   void on_reconciled(const Result<ForwardOutcome>& outcome);
 
   Context context_;
-  std::optional<forward::Acceptance> accepted_;  // the traffic of the last run
+  ForwardAccept accept_rules_{context_.shared.options.table};  // the worker's
+  std::optional<forward::Acceptance> accepted_;                // the traffic of the last run
   BackgroundJob job_{context_.shared.control};
   std::optional<TimePoint> due_;
   TimePoint last_run_{};

@@ -9,6 +9,7 @@
 
 #include "base/io/netlink.hpp"
 #include "lb/io/kernel/removed_slots.hpp"
+#include "lb/io/kernel/unanswered.hpp"
 
 namespace muster::lb {
 namespace {
@@ -40,18 +41,24 @@ void schedule_udp_flush(Programmer& programmer, const std::vector<Vip>& vips) {
 
 }  // namespace
 
-Kernel::Kernel(Shared& shared, asio::thread_pool& worker, std::unique_ptr<Driver> driver,
-               Traits traits)
+Kernel::Kernel(Shared& shared, asio::thread_pool& worker, Traits traits)
     : shared_{shared},
       worker_{worker},
-      driver_{std::move(driver)},
       traits_{std::move(traits)},
-      programmer_{*driver_,
-                  shared.table,
+      programmer_{shared.table,
                   {.step_commands = traits_.step_commands, .replace_in_steps = traits_.in_steps}},
       reads_{{.interval = shared.options.reconcile_interval,
               .max_skips = traits_.trusts,
               .is_untrusted = traits_.tires}} {}
+
+void Kernel::attach(OpenedDriver opened) {
+  opened_ = std::move(opened);
+  programmer_.attach(driver());
+}
+
+int Kernel::unanswered_fd() const noexcept {
+  return opened_.unanswered ? opened_.unanswered->fd() : -1;
+}
 
 std::string Kernel::line(const std::string& what) const {
   return traits_.name.empty() ? "lb: " + what : "lb: namespace " + traits_.name + ": " + what;
@@ -63,7 +70,10 @@ std::string Kernel::last_error() const {
 }
 
 void Kernel::find_sources() {
-  sources_ = driver_->find_sources();
+  found_sources_ = opened_.driver->find_sources(found_sources_);
+  sources_ = found_sources_;
+  if (!shared_.range_v4) sources_.v4.reset();
+  if (!shared_.range_v6) sources_.v6.reset();
   on_sources(sources_);
 }
 
@@ -73,12 +83,12 @@ void Kernel::renew_sources() {
   if (sources_ != before) addresses_changed();
 }
 
-std::unique_ptr<Driver> Kernel::retire() {
+OpenedDriver Kernel::retire() {
   // The worker may destroy a retired Kernel, so no job may still be running.
   sample_job_.abandon();
   tcp_flush_job_.abandon();
   flush_job_.abandon();
-  return std::exchange(driver_, nullptr);
+  return std::exchange(opened_, {});
 }
 
 struct Kernel::FirstRead {
@@ -89,10 +99,10 @@ struct Kernel::FirstRead {
 };
 
 /// On the worker.
-Kernel::ReadResult Kernel::read(Driver& driver) {
+Kernel::ReadResult Kernel::read(DriverReader& reader) {
   ReadResult result;
   const TimePoint began = Clock::now();
-  result.state = driver.read();
+  result.state = reader.read();
   result.took = std::chrono::ceil<Duration>(Clock::now() - began);
   return result;
 }
@@ -112,8 +122,8 @@ void Kernel::bring_back(std::shared_ptr<Kernel> kernel, ReadResult read) {
 /// Reading a million slots takes several seconds, and longer on a busy machine.
 std::optional<Result<KernelState>> Kernel::read_first(Duration patience) {
   const auto first = std::make_shared<FirstRead>();
-  asio::post(worker_, [self = shared_from_this(), &driver = *driver_, first]() mutable {
-    ReadResult result = read(driver);
+  asio::post(worker_, [self = shared_from_this(), &reader = reader(), first]() mutable {
+    ReadResult result = read(reader);
     {
       const std::scoped_lock lock{first->mutex};
       if (!first->late) {
@@ -161,7 +171,7 @@ Kernel::Turn Kernel::step() {
 void Kernel::settle() {
   reads_.record_settled();
   const bool is_new_namespace = !routes_published_ && !traits_.name.empty();
-  if (!routes_published_ || driver_->routes_outdated()) publish_routes();
+  if (!routes_published_ || opened_.driver->routes_outdated()) publish_routes();
   on_settled();
   flush();
   // Outside the VIP range, nothing refuses a connection while its VIP is missing.
@@ -170,7 +180,7 @@ void Kernel::settle() {
   }
   if (std::exchange(rules_were_missing_, false)) tcp_flush_wanted_ = true;
   flush_untranslated_tcp();
-  if (driver_->needs_samples() && !sample_due_ && !sample_job_.is_running()) {
+  if (opened_.driver->needs_samples() && !sample_due_ && !sample_job_.is_running()) {
     last_sample_ = Clock::now();
     start_sample();
   }
@@ -179,7 +189,7 @@ void Kernel::settle() {
 void Kernel::start_sample() {
   sample_due_.reset();
   sample_job_.start(
-      worker_, [&driver = *driver_] { return driver.sample_connections(); },
+      worker_, [&reader = reader()] { return reader.sample_connections(); },
       [this](const Result<ConnectionSamples>& samples, BackgroundJob::Cost cost) {
         finish_sample(samples, cost.cpu);
       });
@@ -187,7 +197,7 @@ void Kernel::start_sample() {
 
 void Kernel::finish_sample(const Result<ConnectionSamples>& samples,
                            std::chrono::nanoseconds cpu_time) {
-  if (!driver_->needs_samples()) return;
+  if (!opened_.driver->needs_samples()) return;
   if (!samples) {
     error("read");
     shared_.log.warn(
@@ -219,7 +229,7 @@ void Kernel::finish_sample(const Result<ConnectionSamples>& samples,
 }
 
 std::vector<Unanswered> Kernel::take_unanswered() {
-  std::vector<Unanswered> failures = driver_->take_unanswered();
+  std::vector<Unanswered> failures = opened_.unanswered->drain();
   for (const auto& [vip, backend, client, next_backend] : failures) {
     if (!programmer_.load().tracks(vip)) continue;
     // Network policy may have denied the client, so a protected backend must also fail its probes.
@@ -239,8 +249,8 @@ bool Kernel::is_in_vip_range(const Vip& vip) const {
 /// Each flush reads the whole conntrack table, so the requests during one share the next.
 void Kernel::flush_untranslated_tcp() {
   if (tcp_flush_job_.is_running() || !std::exchange(tcp_flush_wanted_, false)) return;
-  auto flush_flows = [&driver = *driver_, vips = shared_.table.vips()] {
-    return driver.flush_untranslated_tcp(vips);
+  auto flush_flows = [&reader = reader(), vips = shared_.table.vips()] {
+    return reader.flush_untranslated_tcp(vips);
   };
   tcp_flush_job_.start(worker_, std::move(flush_flows), [this](const Result<std::size_t>& deleted) {
     flush_untranslated_tcp();
@@ -268,7 +278,7 @@ void Kernel::read_later() {
 /// The kernel says "Invalid argument" to a source that it does not have.
 std::string Kernel::why_refused(const ErrorCode& error) const {
   if (error.category() == error_category()) {  // it is not about routes
-    const std::string detail = driver_->detail();
+    const std::string detail = opened_.driver->detail();
     return (detail.empty() ? "" : detail + ": ") + error.message();
   }
   std::string why = "cannot add the route to the VIP range: " + error.message();
@@ -294,8 +304,8 @@ std::string Kernel::why_unreachable() const {
 }
 
 void Kernel::publish_routes() {
-  const bool is_repair = routes_published_ && !driver_->routes_outdated();
-  const auto changed = driver_->publish_routes(sources_);
+  const bool is_repair = routes_published_ && !opened_.driver->routes_outdated();
+  const auto changed = opened_.driver->publish_routes(sources_);
   route_error_ = changed ? why_unreachable() : why_refused(changed.error());
   if (!route_error_.empty()) shared_.log.warn(line(route_error_));
   if (!changed) {
@@ -322,12 +332,12 @@ void Kernel::flush() {
   }
   const auto stale = programmer_.take_stale(std::move(vip_ranges));
   if (!stale) return;
-  const auto flush_stale = [&driver = *driver_, stale] {
+  const auto flush_stale = [&reader = reader(), stale] {
     Flushed flushed;
     // Clients first: one that is remembered would take its next flow to the backend that has left.
-    if (!stale->clients.keep().empty()) flushed.clients = driver.forget_clients(stale->clients);
+    if (!stale->clients.keep().empty()) flushed.clients = reader.forget_clients(stale->clients);
     if (!stale->udp.keep().empty() || !stale->udp.swept_ranges().empty()) {
-      flushed.udp = driver.flush_udp(stale->udp);
+      flushed.udp = reader.flush_udp(stale->udp);
     }
     return flushed;
   };
@@ -358,7 +368,7 @@ void Kernel::flushed(const Flushed& result, const Programmer::Stale& stale,
 }
 
 void Kernel::start_read(ReadScheduler::Trigger trigger) {
-  const auto is_unchanged = [this] { return holds_all() && driver_->untouched(); };
+  const auto is_unchanged = [this] { return holds_all() && opened_.driver->untouched(); };
   reads_.start(trigger, programmer_.knows_kernel(), is_unchanged);
   post_read();
 }
@@ -366,16 +376,16 @@ void Kernel::start_read(ReadScheduler::Trigger trigger) {
 /// A comparison that skips the read still needs the worker for read_beside().
 void Kernel::post_read() {
   const bool untouched = reads_.state() == ReadScheduler::State::skipping;
-  asio::post(worker_, [self = shared_from_this(), &driver = *driver_, untouched]() mutable {
+  asio::post(worker_, [self = shared_from_this(), &reader = reader(), untouched]() mutable {
     ReadResult result;
     result.untouched = untouched;
-    if (!untouched) result = read(driver);
+    if (!untouched) result = read(reader);
     bring_back(std::move(self), std::move(result));
   });
 }
 
 void Kernel::finish_read(ReadResult result) {
-  if (retired()) return;
+  if (!has_driver()) return;
   on_read(result);
   if (result.untouched) {
     reads_.finish_skip(Clock::now());

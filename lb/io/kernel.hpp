@@ -63,12 +63,19 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   enum class Turn : std::uint8_t { blocked, more, idle };
 
   /// `worker` has one thread, and is joined before this is destroyed.
-  Kernel(Shared& shared, asio::thread_pool& worker, std::unique_ptr<Driver> driver, Traits traits);
+  Kernel(Shared& shared, asio::thread_pool& worker, Traits traits);
   Kernel(const Kernel&) = delete;
   Kernel& operator=(const Kernel&) = delete;
   virtual ~Kernel() = default;
 
-  Driver& driver() noexcept { return *driver_; }
+  /// Must precede the first read.
+  void attach(OpenedDriver opened);
+  Driver& driver() noexcept { return *opened_.driver; }
+  /// Only the worker may call the reader's functions.
+  DriverReader& reader() noexcept { return *opened_.reader; }
+  bool is_host_kernel() const noexcept { return opened_.host.has_value(); }
+  /// Becomes readable when take_unanswered() has a result. It is -1 without outlier detection.
+  int unanswered_fd() const noexcept;
   Programmer& programmer() noexcept { return programmer_; }
   const Programmer& programmer() const noexcept { return programmer_; }
   const std::string& name() const noexcept { return traits_.name; }
@@ -103,8 +110,8 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   /// The same where others may have come to know this node by another address: routes follow.
   void renew_sources();
   /// Nothing is done any more; the driver is the caller's, once the worker is done with it.
-  std::unique_ptr<Driver> retire();
-  bool retired() const noexcept { return driver_ == nullptr; }
+  OpenedDriver retire();
+  bool has_driver() const noexcept { return opened_.driver != nullptr; }
 
   bool serving() const noexcept { return programmer_.serving(); }
   bool healthy() const { return holds_all() && route_error_.empty(); }
@@ -158,7 +165,7 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   void flush_untranslated_tcp();
   void flushed(const Flushed& result, const Programmer::Stale& stale,
                std::chrono::nanoseconds cpu_time);
-  static ReadResult read(Driver& driver);
+  static ReadResult read(DriverReader& reader);
   void post_read();
   static void bring_back(std::shared_ptr<Kernel> kernel, ReadResult read);
   void finish_read(ReadResult result);
@@ -171,9 +178,10 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
 
   Shared& shared_;
   asio::thread_pool& worker_;
-  std::unique_ptr<Driver> driver_;
+  OpenedDriver opened_;
   Traits traits_;
   Programmer programmer_;
+  RouteSources found_sources_;  // before on_sources()
   RouteSources sources_;
   std::string last_error_;
   std::string route_error_;  // why Vips cannot be reached from here; empty: they can

@@ -374,7 +374,7 @@ TEST_CASE("auto takes nft, whatever else the kernel has") {
     CHECK(opened->driver == "nft");
     CHECK(opened->passed_over.empty());
   });
-  CHECK_FALSE(make_driver("bpfnft").has_value());
+  CHECK(new_driver("bpfnft")->open(ranges()).error() == Errc::bad_driver);
 }
 
 TEST_CASE("where the kernel lacks something that nft needs auto takes ipvs, and says why") {

@@ -22,6 +22,7 @@
 #include "lb/io/balancer.hpp"
 #include "lb/io/driver_choice.hpp"
 #include "tests/scenarios/bpf_room.hpp"
+#include "tests/scenarios/lb_test_driver.hpp"
 #include "tests/support/ipset_helper.hpp"
 #include "tests/support/lb_samples.hpp"
 #include "tests/support/netns.hpp"
@@ -62,10 +63,8 @@ inline std::string helper() {
 inline Result<std::vector<std::string>> clean_up(const std::vector<std::string>& folders = {}) {
   return cleanup("muster", folders, "/nowhere", helper());
 }
-inline std::unique_ptr<Driver> new_driver(const std::string& name = driver_name()) {
-  auto driver = make_driver(name, "muster", helper());
-  REQUIRE(driver.has_value());
-  return *std::move(driver);
+inline std::unique_ptr<TestDriver> new_driver(const std::string& name = driver_name()) {
+  return std::make_unique<TestDriver>(name, helper());
 }
 /// The name of its tables, and what lists its routes to the ranges.
 inline std::string our_table() {
@@ -142,8 +141,8 @@ class Node {
     auto outcome = started.get_future();
     thread_ = std::thread{[this, &netns, &started, options, driver] {
       netns.enter();
-      balancer_ = std::make_unique<Balancer>(context_.get_executor(), new_driver(driver), options,
-                                             registry_);
+      balancer_ = std::make_unique<Balancer>(context_.get_executor(),
+                                             driver_opener(driver, helper()), options, registry_);
       const auto done = balancer_->start();
       started.set_value(done ? "" : done.error().message() + ": " + balancer_->status().last_error);
       if (!done) return;

@@ -36,10 +36,10 @@ TEST_CASE("the driver keeps the drivers' contract") {
   const Netns netns;
   netns.run([] {
     const auto held = new_driver();
-    Driver& driver = *held;
+    TestDriver& driver = *held;
     const auto opened = driver.open(both_ranges());
     REQUIRE_MESSAGE(opened.has_value(), opened.error().message() << ": " << driver.detail());
-    MESSAGE("syn failover: " << opened->syn_failover << " " << opened->syn_failover_missing);
+    MESSAGE("missing SYN failover: " << opened->syn_failover_missing);
     DriverContract{driver}.run();
   });
 }
@@ -294,7 +294,8 @@ TEST_CASE("a node whose own network lies in the range of VIPs is not cut off fro
       options.vip_range_v4 = range;
       options.bpf_cgroup = bpf_cgroup();
       options.needed = std::move(needed);
-      Balancer balancer{context.get_executor(), new_driver(), options, registry};
+      Balancer balancer{context.get_executor(), driver_opener(driver_name(), helper()), options,
+                        registry};
       const auto done = balancer.start();
       return done ? std::string{} : balancer.status().last_error;
     });

@@ -18,7 +18,7 @@
 namespace muster::lb {
 namespace {
 
-std::unique_ptr<Driver> open_nft_driver() {
+std::unique_ptr<TestDriver> open_test_driver() {
   auto driver = new_driver("nft");
   DriverConfig config;
   config.range_v4 = Prefix::parse("11.0.0.0/8");
@@ -49,7 +49,7 @@ std::vector<Command> large_table() {
   return commands;
 }
 
-AppliedTable read_and_adopt(Driver& driver) {
+AppliedTable read_and_adopt(TestDriver& driver) {
   auto state = driver.read();
   REQUIRE(state.has_value());
   REQUIRE(state->schema == KernelState::Schema::current);
@@ -79,7 +79,7 @@ TEST_CASE("reading ten thousand VIPs takes time in proportion to their slots") {
   static constexpr int kVipCount = 10'000;
   const auto read_seconds = [](std::uint32_t size) {
     return Netns{}.run([&] {
-      const auto driver = open_nft_driver();
+      const auto driver = open_test_driver();
       Transaction transaction{.reset = true};
       for (int number = 0; number < kVipCount; ++number) {
         append_vip(transaction.commands, numbered_vip(number), size);
@@ -112,7 +112,7 @@ TEST_CASE("a large table is read exactly, also after another program deleted slo
   commands.emplace_back(PutRefusal{tcp("11.0.0.10:80")});
   AppliedTable expected;
   REQUIRE(lb::apply(commands, expected));
-  const auto driver = netns.run(open_nft_driver);
+  const auto driver = netns.run(open_test_driver);
   const auto matches_kernel = [&] {
     return netns.run([&] { return read_and_adopt(*driver) == expected; });
   };
@@ -124,7 +124,7 @@ TEST_CASE("a large table is read exactly, also after another program deleted slo
   for (const std::uint32_t index : {0U, 30U, 63U, 64U, 65U, 200U, kMaxSlots - 1}) {
     deletions.emplace_back(DropSlot{numbered_vip(1), index});
   }
-  const auto other = netns.run(open_nft_driver);
+  const auto other = netns.run(open_test_driver);
   REQUIRE(other->apply({.commands = deletions}).has_value());
   REQUIRE(lb::apply(deletions, expected));
   CHECK(matches_kernel());
@@ -143,7 +143,7 @@ TEST_CASE("an orphaned slot in a large table does not block a new slot with its 
     const Vip shrunk = tcp("11.0.0.8:80");
     const Vip deleted = tcp("11.0.0.9:80");
     {  // A daemon is killed before it prunes the slots.
-      const auto killed = open_nft_driver();
+      const auto killed = open_test_driver();
       Transaction transaction{.reset = true, .commands = large_table()};
       for (const Vip& vip : {shrunk, deleted}) append_vip(transaction.commands, vip, 3);
       REQUIRE(killed->apply(transaction).has_value());
@@ -151,7 +151,7 @@ TEST_CASE("an orphaned slot in a large table does not block a new slot with its 
           .commands = {ReplaceSelector{shrunk, {Policy::random, 2}}, DropSelector{deleted}}};
       REQUIRE(killed->apply(flip).has_value());
     }
-    const auto driver = open_nft_driver();
+    const auto driver = open_test_driver();
     AppliedTable expected = read_and_adopt(*driver);
     REQUIRE(expected.at(shrunk).slots.size() == 2);
     REQUIRE_FALSE(expected.contains(deleted));
@@ -180,7 +180,7 @@ TEST_CASE("the connections of a large table are counted") {
   Transaction transaction{.reset = true, .commands = large_table()};
   transaction.commands.emplace_back(PutSlot{vip, 0, at("10.2.0.1:8080")});
   transaction.commands.emplace_back(PutSelector{vip, {Policy::random, 1}});
-  const auto driver = net.node.run(open_nft_driver);
+  const auto driver = net.node.run(open_test_driver);
   REQUIRE(driver->apply(transaction).has_value());
   net.client.run([&] {
     for (int i = 0; i < 5; ++i) REQUIRE(connect_tcp(vip.endpoint).error == 0);
@@ -218,7 +218,7 @@ TEST_CASE("the counters of used VIPs are read by key, also after their entries h
                                      {udp("11.0.9.1:80"), at("10.2.0.1:8080")},
                                      {tcp("[fd01:c::1]:80"), at("[fd00:2::1]:8080")},
                                      {udp("[fd01:c::1]:80"), at("[fd00:2::1]:8080")}};
-  auto driver = net.node.run(open_nft_driver);
+  auto driver = net.node.run(open_test_driver);
   REQUIRE(driver->apply(small_table(vips)).has_value());
   const auto counted_vips = [&] {
     const auto counts = driver->read_counts();
@@ -239,7 +239,7 @@ TEST_CASE("the counters of used VIPs are read by key, also after their entries h
       "for f in ip ip6; do for p in tcp udp; do nft flush set $f muster used_$p; done; done");
   CHECK(counted_vips() == vips.size());
 
-  driver = net.node.run(open_nft_driver);  // a restart
+  driver = net.node.run(open_test_driver);  // a restart
   SUBCASE("after a read of the state") {
     read_and_adopt(*driver);
   }
@@ -255,7 +255,7 @@ TEST_CASE("conntrack is listed only for UDP VIPs that may have flows") {
   const Endpoint backend = at("10.2.0.1:53");
   const auto server = net.serve("10.2.0.1:53");
   const Vip vip = udp("11.0.9.1:53");
-  const auto driver = net.node.run(open_nft_driver);
+  const auto driver = net.node.run(open_test_driver);
   REQUIRE(driver->apply(small_table({{vip, backend}})).has_value());
   const auto flush = [&](std::set<Endpoint> kept, bool has_new_vips = false) {
     return driver->flush_udp(StaleJudge{{{vip, std::move(kept)}}, {}, has_new_vips}).value();
@@ -298,7 +298,7 @@ TEST_CASE("only a change to muster's table, or a lost notification, requires ano
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("requires driver nft");
   const Netns netns;
-  const auto driver = netns.run(open_nft_driver);
+  const auto driver = netns.run(open_test_driver);
   REQUIRE(driver->apply(small_table({})).has_value());
   const auto is_untouched_after = [&](const std::string& command) {
     while (driver->drain_monitor().firewall) continue;

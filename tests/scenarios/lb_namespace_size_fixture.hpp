@@ -67,7 +67,7 @@ struct LargeNode {
 };
 
 /// Opens the nft driver to read the table in the calling thread's namespace.
-inline std::unique_ptr<Driver> open_table_reader() {
+inline std::unique_ptr<TestDriver> open_table_reader() {
   DriverConfig config{.range_v4 = Prefix::parse("11.0.0.0/8"),
                       .range_v6 = Prefix::parse("fd01:c::/64")};
   config.check_only = true;

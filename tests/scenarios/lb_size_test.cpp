@@ -42,13 +42,13 @@ TEST_CASE("ten thousand VIPs with four backends are programmed, read back and ch
   const Netns netns;
   netns.run([] {
     const auto held = new_driver();
-    Driver& driver = *held;
+    TestDriver& driver = *held;
     DriverConfig config;
     config.range_v4 = Prefix::parse("11.0.0.0/8");
     config.bpf_cgroup = bpf_cgroup();
     config.guard = guard_name();
     REQUIRE(driver.open(config).has_value());
-    SoleProgrammer programmer{driver, Policy::random};
+    SoleProgrammer programmer{driver.writer(), Policy::random};
     ClusterDelta delta;
     delta.complete = true;
     for (int i = 0; i < kVips; ++i) {

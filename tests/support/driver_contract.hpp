@@ -14,9 +14,10 @@ namespace muster::testing {
 
 /// What every driver does, and its fake: the same suite runs on both, so that what the other
 /// tests learn from the fake is true. `driver` is open, and nothing of ours is in its kernel.
+template <class BothParts>
 class DriverContract {
  public:
-  explicit DriverContract(lb::Driver& driver) : driver_{driver} {}
+  explicit DriverContract(BothParts& driver) : driver_{driver} {}
 
   void run() {
     starts_absent();
@@ -145,7 +146,7 @@ class DriverContract {
     CHECK(read().schema == Schema::absent);
   }
 
-  lb::Driver& driver_;
+  BothParts& driver_;
 };
 
 }  // namespace muster::testing

@@ -71,16 +71,25 @@ class FakeKernel {
   int news_;
 };
 
-class FakeDriver final : public lb::Driver {
+/// Implements both parts of a driver. It has no state apart from the kernel.
+class FakeDriver final : public lb::Driver, public lb::DriverReader {
  public:
   explicit FakeDriver(FakeKernel& kernel) : kernel_{kernel} {}
 
-  Result<lb::Capabilities> open(const lb::DriverConfig&) override {
-    return lb::Capabilities{.driver = kernel_.driver_name,
-                            .syn_failover = true,
-                            .syn_failover_missing = {},
-                            .passed_over = {},
-                            .has_separate_counters = kernel_.driver_name == "nft"};
+  lb::PolicyChoice choose_policy(lb::Policy requested, bool /*is_split*/) const override {
+    return {requested == lb::Policy::least_connections ? lb::Policy::random : requested};
+  }
+  bool needs_samples() const override { return false; }
+  std::optional<lb::OpenCounts> read_open_connections(const Vip&) override { return std::nullopt; }
+  bool routes_outdated() const override { return false; }
+  Result<std::vector<lb::SlotCount>> read_counts() override { return take_removed_counts(); }
+  std::vector<lb::SlotCount> take_removed_counts() override { return {}; }
+  bool may_have_connected_since(TimePoint) override { return false; }
+  Result<lb::ConnectionSamples> sample_connections() override { return lb::ConnectionSamples{}; }
+  Result<std::size_t> flush_untranslated_tcp(const std::vector<Vip>&) override { return 0U; }
+  std::optional<Result<lb::ForwardOutcome>> keep_own_forward(
+      const lb::forward::Acceptance&) override {
+    return std::nullopt;
   }
 
   Result<lb::KernelState> read() override {
@@ -131,7 +140,7 @@ class FakeDriver final : public lb::Driver {
     return changed;
   }
 
-  lb::RouteSources find_sources() override { return kernel_.sources; }
+  lb::RouteSources find_sources(const lb::RouteSources&) override { return kernel_.sources; }
 
   Result<std::size_t> flush_udp(const lb::StaleJudge& judge) override {
     if (judge.keep().empty()) return std::size_t{0};  // the sweep at startup finds no flows
@@ -158,12 +167,7 @@ class FakeDriver final : public lb::Driver {
             .is_unconfirmed = kernel_.loses_notifications};
   }
 
-  Result<std::size_t> present() override {
-    const std::scoped_lock lock{kernel_.mutex};
-    return std::size_t{kernel_.state.schema != lb::KernelState::Schema::absent ? 1U : 0U};
-  }
-
-  Result<std::vector<std::string>> cleanup() override {
+  Result<std::vector<std::string>> cleanup() {
     const std::scoped_lock lock{kernel_.mutex};
     kernel_.state = {};
     kernel_.routes = {};
@@ -194,5 +198,14 @@ class FakeDriver final : public lb::Driver {
 
   FakeKernel& kernel_;
 };
+
+inline lb::DriverOpener fake_driver_opener(FakeKernel& kernel) {
+  return [&kernel](const lb::DriverConfig&) -> lb::OpenResult {
+    return lb::OpenedDriver{
+        {.driver = kernel.driver_name, .has_separate_counters = kernel.driver_name == "nft"},
+        std::make_unique<FakeDriver>(kernel),
+        std::make_unique<FakeDriver>(kernel)};
+  };
+}
 
 }  // namespace muster::testing

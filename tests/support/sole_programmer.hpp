@@ -15,8 +15,9 @@ struct OwnTable {
 /// A Programmer whose table is nobody else's.
 class SoleProgrammer : private OwnTable, public lb::Programmer {
  public:
-  SoleProgrammer(lb::Driver& driver, lb::Policy policy)
-      : OwnTable{policy}, Programmer{driver, own} {}
+  SoleProgrammer(lb::Driver& driver, lb::Policy policy) : OwnTable{policy}, Programmer{own, {}} {
+    attach(driver);
+  }
 
   lb::VipTable& table() noexcept { return own; }
   void update(const ClusterDelta& delta, TimePoint now = {}) {

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "lb/core/driver_limits.hpp"
 #include "lb/io/bpf/kernel.hpp"
 #include "lb/io/bpf/pins.hpp"
 #include "lb/io/bpf/table.hpp"
@@ -43,35 +44,25 @@ void collect(const Command& command, bpf::Writes& writes, std::vector<Vip>& touc
       command);
 }
 
-class BpfDriver final : public Driver {
+/// Everything that both the writer and the reader use, in addition to the nft driver's state.
+struct BpfSharedState {
+  DriverConfig config;
+  std::optional<bpf::Maps> maps;  // unset with `check_only`
+  /// Held during apply(), so that a slot's final values in nftables and the maps are taken
+  /// together.
+  std::mutex removed_mutex;
+  RemovedSlots removed;
+};
+
+class BpfReader final : public DriverReader {
  public:
-  explicit BpfDriver(std::string table) : table_{std::move(table)}, nft_{make_nft_driver(table_)} {}
-
-  Result<Capabilities> open(const DriverConfig& config) override {
-    table_ = config.table;
-    config_ = config;
-    auto opened = nft_->open(config);
-    if (!opened) return opened;
-    if (config.check_only) {
-      if (const auto able = bpf::probe(config.bpf_cgroup, detail_); !able) return able.error();
-    } else {
-      auto maps = bpf::attach(config.table, config.bpf_cgroup, detail_);
-      if (!maps) return maps.error();
-      maps_.emplace(std::move(*maps));
-    }
-    opened->driver = "bpf";
-    return opened;
-  }
-
-  PolicyChoice choose_policy(Policy requested, bool is_split) const override {
-    return requested == Policy::least_connections ? Driver::choose_policy(requested, is_split)
-                                                  : nft_->choose_policy(requested, is_split);
-  }
+  BpfReader(std::shared_ptr<BpfSharedState> shared, std::unique_ptr<DriverReader> nft)
+      : shared_{std::move(shared)}, nft_{std::move(nft)} {}
 
   Result<KernelState> read() override {
     auto state = nft_->read();
-    if (!state || !maps_) return state;
-    auto content = bpf::read(*maps_);
+    if (!state || !shared_->maps) return state;
+    auto content = bpf::read(*shared_->maps);
     if (!content) return content.error();
     for (const auto& [vip, counts] : content->connections) {
       const auto sums = state->connections.find(vip);
@@ -92,8 +83,9 @@ class BpfDriver final : public Driver {
   /// Who dials from the cgroup is counted in the maps, and everybody else by nftables.
   Result<std::vector<SlotCount>> read_counts() override {
     auto counts = nft_->read_counts();
-    if (!counts || !maps_ || !bpf::has_balanced_apps(*maps_, config_)) return counts;
-    const auto content = bpf::read(*maps_);
+    if (!counts || !shared_->maps || !bpf::has_balanced_apps(*shared_->maps, shared_->config))
+      return counts;
+    const auto content = bpf::read(*shared_->maps);
     if (!content) return content.error();
     std::map<std::tuple<Vip, std::uint32_t, Endpoint>, std::uint64_t> sums;
     for (const SlotCount& one : *counts) sums[{one.vip, one.index, one.backend}] = one.connections;
@@ -117,10 +109,40 @@ class BpfDriver final : public Driver {
   }
 
   std::vector<SlotCount> take_removed_counts() override {
-    const std::scoped_lock lock{removed_mutex_};
-    for (const SlotCount& slot : nft_->take_removed_counts()) removed_.add(slot);
-    return removed_.take();
+    const std::scoped_lock lock{shared_->removed_mutex};
+    for (const SlotCount& slot : nft_->take_removed_counts()) shared_->removed.add(slot);
+    return shared_->removed.take();
   }
+
+  Result<ConnectionSamples> sample_connections() override { return ConnectionSamples{}; }
+  Result<std::size_t> flush_udp(const StaleJudge& judge) override { return nft_->flush_udp(judge); }
+  Result<std::size_t> flush_untranslated_tcp(const std::vector<Vip>& vips) override {
+    return nft_->flush_untranslated_tcp(vips);
+  }
+  Result<std::size_t> forget_clients(const StaleJudge& judge) override {
+    return nft_->forget_clients(judge);
+  }
+  std::optional<Result<ForwardOutcome>> keep_own_forward(const forward::Acceptance&) override {
+    return std::nullopt;
+  }
+
+ private:
+  std::shared_ptr<BpfSharedState> shared_;
+  std::unique_ptr<DriverReader> nft_;
+};
+
+class BpfWriter final : public Driver {
+ public:
+  BpfWriter(std::shared_ptr<BpfSharedState> shared, std::unique_ptr<Driver> nft)
+      : shared_{std::move(shared)}, nft_{std::move(nft)} {}
+
+  PolicyChoice choose_policy(Policy requested, bool is_split) const override {
+    if (requested != Policy::least_connections) return nft_->choose_policy(requested, is_split);
+    return {Policy::random, kBpfLimits.least_connections};
+  }
+  bool needs_samples() const override { return false; }
+  std::optional<OpenCounts> read_open_connections(const Vip&) override { return std::nullopt; }
+  bool untouched() override { return false; }  // the kernel reports no change to a map
 
   void adopt(const KernelState& state) override {
     nft_->adopt(state);
@@ -129,12 +151,12 @@ class BpfDriver final : public Driver {
     const auto own = std::dynamic_pointer_cast<Own>(state.own);
     if (!own || state.schema != KernelState::Schema::current) return;
     const auto writes = bpf::difference(record_, own->content, adopted_ ? kMaxRepairs : kAll);
-    bpf::write(*maps_, writes);
+    bpf::write(*shared_->maps, writes);
     adopted_ = true;
   }
 
   Result<void> apply(const Transaction& transaction) override {
-    const std::scoped_lock lock{removed_mutex_};
+    const std::scoped_lock lock{shared_->removed_mutex};
     auto done = nft_->apply(transaction);
     if (!done) return done;
     if (transaction.reset) record_.clear();
@@ -153,8 +175,8 @@ class BpfDriver final : public Driver {
         writes.leave.push_back(vip);
       }
     }
-    bpf::save_final_counts(*maps_, transaction.commands, removed_);
-    bpf::write(*maps_, writes);
+    bpf::save_final_counts(*shared_->maps, transaction.commands, shared_->removed);
+    bpf::write(*shared_->maps, writes);
     if (transaction.reset) sweep();
     return done;
   }
@@ -163,66 +185,48 @@ class BpfDriver final : public Driver {
     return nft_->publish_routes(sources);
   }
   bool routes_outdated() const override { return nft_->routes_outdated(); }
-  RouteSources find_sources() override { return nft_->find_sources(); }
-
-  Result<std::size_t> flush_udp(const StaleJudge& judge) override { return nft_->flush_udp(judge); }
-
-  Result<std::size_t> flush_untranslated_tcp(const std::vector<Vip>& vips) override {
-    return nft_->flush_untranslated_tcp(vips);
+  RouteSources find_sources(const RouteSources& before) override {
+    return nft_->find_sources(before);
   }
-
-  Result<std::size_t> forget_clients(const StaleJudge& judge) override {
-    return nft_->forget_clients(judge);
-  }
-  int unanswered_fd() const noexcept override { return nft_->unanswered_fd(); }
-  std::vector<Unanswered> take_unanswered() override { return nft_->take_unanswered(); }
   int monitor_fd() const noexcept override { return nft_->monitor_fd(); }
   ForeignChanges drain_monitor() override { return nft_->drain_monitor(); }
-
-  Result<std::size_t> present() override {
-    const auto tables = nft_->present();
-    if (!tables) return tables;
-    return *tables + (bpf::pinned(table_) ? 1U : 0U);
-  }
-
-  Result<std::vector<std::string>> cleanup() override {
-    auto removed = bpf::unpin(table_);
-    if (!removed) return removed;
-    maps_.reset();
-    auto tables = nft_->cleanup();
-    if (!tables) return tables;
-    removed->insert(removed->end(), tables->begin(), tables->end());
-    return removed;
-  }
-
-  std::string detail() const override { return detail_.empty() ? nft_->detail() : detail_; }
+  std::string detail() const override { return nft_->detail(); }
 
  private:
   /// After a table was made anew with contents: what else is in the maps goes. One that was made
   /// empty is still to be filled, and till then the maps serve.
   void sweep() {
     if (record_.empty()) return;
-    const auto content = bpf::read(*maps_);
-    if (content) bpf::write(*maps_, bpf::difference(record_, *content, kAll));
+    const auto content = bpf::read(*shared_->maps);
+    if (content) bpf::write(*shared_->maps, bpf::difference(record_, *content, kAll));
   }
 
-  std::string table_;
-  DriverConfig config_;
+  std::shared_ptr<BpfSharedState> shared_;
   std::unique_ptr<Driver> nft_;
-  std::optional<bpf::Maps> maps_;
   AppliedTable record_;  // of nftables
-  /// Held during apply(), so that a slot's final values in nftables and the maps are taken
-  /// together.
-  std::mutex removed_mutex_;
-  RemovedSlots removed_;
   bool adopted_ = false;
-  std::string detail_;
 };
 
 }  // namespace
 
-std::unique_ptr<Driver> make_bpf_driver(const std::string& table) {
-  return std::make_unique<BpfDriver>(table);
+OpenResult open_bpf_driver(const DriverConfig& config) {
+  auto opened = open_nft_driver(config);
+  if (!opened) return opened;
+  const auto shared = std::make_shared<BpfSharedState>();
+  shared->config = config;
+  std::string detail;
+  if (config.check_only) {
+    const auto able = bpf::probe(config.bpf_cgroup, detail);
+    if (!able) return OpenError{able.error(), detail};
+  } else {
+    auto maps = bpf::attach(config.table, config.bpf_cgroup, detail);
+    if (!maps) return OpenError{maps.error(), detail};
+    shared->maps.emplace(std::move(*maps));
+  }
+  opened->capabilities.driver = kBpfLimits.driver;
+  opened->driver = std::make_unique<BpfWriter>(shared, std::move(opened->driver));
+  opened->reader = std::make_unique<BpfReader>(shared, std::move(opened->reader));
+  return opened;
 }
 
 bool is_bpf_driver_built() {

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <memory>
 #include <string>
 #include <vector>
 
@@ -13,8 +12,8 @@ namespace muster::lb {
 /// nftables balances.
 ///
 /// Needs CAP_BPF and CAP_PERFMON beside CAP_NET_ADMIN, and Linux 5.14. Where muster was built
-/// without, open() says so: Errc::no_bpf_build.
-std::unique_ptr<Driver> make_bpf_driver(const std::string& table);
+/// without it, the error is Errc::no_bpf_build.
+OpenResult open_bpf_driver(const DriverConfig& config);
 
 bool is_bpf_driver_built();
 

@@ -14,11 +14,12 @@ namespace muster::lb::ipvs {
 /// How many tables and routes of ours there are.
 Result<std::size_t> present(const Layout& layout);
 
-/// Connections through our services, in whatever state.
-Result<std::size_t> held_connections(const Layout& layout);
+/// Returns true if no TCP connection uses muster's services. Otherwise, it removes the UDP
+/// services, and gives the others no new connections.
+Result<bool> drain(const Layout& layout);
 
-/// Our services get no new connections any more, and keep those they have; of udp none is kept.
-Result<void> quiesce(const Layout& layout);
+/// Removes all guards but the one named `except`. Returns a description of each removed object.
+Result<std::vector<std::string>> remove_guards(const Layout& layout, std::string_view except = {});
 
 /// Removes routes, services and tables, in this order; one line for each kind of thing removed.
 Result<std::vector<std::string>> cleanup(const Layout& layout);

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <memory>
 #include <string>
 
 #include "lb/io/kernel/driver.hpp"
@@ -15,9 +14,7 @@ namespace muster::lb {
 /// one table in docs/reference/data-plane.md: above all, a connection stays with the backend that
 /// its first packet got. A backend that leaves is kept at weight 0 until its connections have
 /// ended, at most DriverConfig::drain. Changes of IPVS by others are found by read() only: the
-/// kernel tells of none. `table` matters to what needs no open(), which brings its own. `helper`:
-/// where muster-ipset listens.
-std::unique_ptr<Driver> make_ipvs_driver(const std::string& table = "muster",
-                                         const std::string& helper = std::string{kIpsetHelper});
+/// kernel tells of none. `helper`: where muster-ipset listens.
+OpenResult open_ipvs_driver(const DriverConfig& config, const std::string& helper);
 
 }  // namespace muster::lb

@@ -15,7 +15,6 @@
 #include "lb/io/ipset/rules.hpp"
 #include "lb/io/ipset/sets.hpp"
 #include "lb/io/ipvs/guards.hpp"
-#include "lb/io/ipvs/guards_parts.hpp"
 
 namespace muster::lb::ipvs {
 namespace {

@@ -10,7 +10,6 @@
 #include "base/io/kernel_features.hpp"
 #include "lb/core/kinds.hpp"
 #include "lb/io/ipvs/guards.hpp"
-#include "lb/io/ipvs/guards_parts.hpp"
 #include "lb/io/nft/elements.hpp"
 #include "lb/io/nft/link.hpp"
 
@@ -88,9 +87,13 @@ class NftGuard final : public Guard {
  public:
   std::string_view name() const noexcept override { return "nft"; }
   Result<Opened> open(const Layout& layout, bool check_only) override;
-  std::uint32_t port() const noexcept override { return nft_ ? nft_->port() : 0; }
-  std::uint32_t reader_port() const noexcept override { return reader_ ? reader_->port() : 0; }
   void watch(Monitor& monitor) override { monitor_ = &monitor; }
+  // Only read() and write() change the tables, and ForwardRules manages nftables firewalls.
+  void stop_repairs() override {}
+  void adopt(const GuardSets&) override {}
+  std::optional<Result<ForwardOutcome>> keep_forward(const forward::Acceptance&) override {
+    return std::nullopt;
+  }
   bool vips_set_admits() const noexcept override { return false; }
   Result<void> write(bool reset, const Edits& edits, const GuardSets& current) override;
   Result<void> set_paused(const Vip& vip, bool is_paused) override;
@@ -151,7 +154,8 @@ Result<Guard::Opened> NftGuard::open(const Layout& layout, bool check_only) {
     layout_.hears_unanswered = false;
     supported = probe_support();
   }
-  if (supported) return Opened{.ejection_missing = missing};
+  const Monitor::Own ports{.nft = nft_->port(), .worker_nft = reader_->port(), .routes = 0};
+  if (supported) return Opened{.ejection_missing = missing, .ports = ports};
   if (netlink::is_passing(supported.error())) return supported.error();
   const int error = supported.error().value();
   if (error == EPERM) return Errc::not_permitted;
@@ -220,38 +224,6 @@ Result<void> read_nft_guard(const Layout& layout, Known& known) {
   if (!socket) return socket.error();
   if (!nft::is_there(*socket)) return {};
   return read_tables(*socket, layout, known);
-}
-
-Result<std::size_t> count_nft_guard(const Layout& layout) {
-  auto socket = netlink::Socket::open(NETLINK_NETFILTER);
-  if (!socket) return socket.error();
-  std::size_t count = 0;
-  for (const Family family : kFamilies) {
-    const auto table = nft::read_table(*socket, family, layout.table);
-    if (table && table->there) ++count;
-  }
-  return count;
-}
-
-Result<std::vector<std::string>> remove_nft_guard(const Layout& layout) {
-  std::vector<std::string> removed;
-  auto socket = netlink::Socket::open(NETLINK_NETFILTER);
-  if (!socket) return socket.error();
-  if (!nft::is_there(*socket)) return removed;
-  for (const Family family : kFamilies) {
-    const auto table = nft::read_table(*socket, family, layout.table);
-    if (!table) return table.error();
-    if (!table->there) continue;
-    netlink::Writer out;
-    nft::begin_batch(out, socket->next_sequence());
-    nft::write_removal(out, *socket, layout.table, family);
-    const auto done = nft::commit(*socket, out);
-    if (!done && done.error().value() == EPERM) return Errc::not_permitted;
-    if (!done) return done.error();
-    removed.push_back(std::string{"nftables table "} + (family == Family::v4 ? "ip " : "ip6 ") +
-                      layout.table);
-  }
-  return removed;
 }
 
 }  // namespace muster::lb::ipvs

@@ -31,17 +31,14 @@ class Guard {
     std::string ejection_missing = {};       // why unresponsive backends cannot be detected, if so
     std::vector<std::string> dropping = {};  // as in Capabilities
     bool can_request_events = true;          // of individual flows, in spite of nf_conntrack_events
+    Monitor::Own ports = {};  // of the guard's nf_tables sockets, whose changes are not foreign
   };
   /// Checks kernel support and privileges. Call it first. With `check_only`, it changes nothing.
   virtual Result<Opened> open(const Layout& layout, bool check_only) = 0;
-  /// Returns the netlink port that identifies notifications of this guard's own changes.
-  virtual std::uint32_t port() const noexcept { return 0; }
-  /// The same for the repairs that read() makes.
-  virtual std::uint32_t reader_port() const noexcept { return 0; }
-  /// Reports changes by other programs to `monitor`, which must outlive the guard.
+  /// Reports changes by other programs to `monitor`, until stop_repairs().
   virtual void watch(Monitor& monitor) = 0;
   /// Stops repairing the rules.
-  virtual void stop_repairs() {}
+  virtual void stop_repairs() = 0;
 
   /// Returns true if the set `vips` admits new connections, so a VIP is added after its IPVS
   /// service is ready. Otherwise the set marks muster's services, and a VIP is added before its
@@ -57,16 +54,14 @@ class Guard {
   /// intact.
   virtual Result<void> read(Known& known) = 0;
   /// Accepts the result of read() as the expected state.
-  virtual void adopt(const GuardSets&) {}
+  virtual void adopt(const GuardSets& sets) = 0;
 
   /// Updates the set of bridges on which replies bypass netfilter, and returns the number of
   /// changes. Also fails if the guard's rules are known to be broken.
   virtual Result<std::size_t> publish_bridges(netlink::Socket& routes) = 0;
 
-  /// Implements Driver::keep_forward(). Returns nothing if the guard does not manage those rules.
-  virtual std::optional<Result<ForwardOutcome>> keep_forward(const forward::Acceptance&) {
-    return std::nullopt;
-  }
+  /// Implements DriverReader::keep_own_forward().
+  virtual std::optional<Result<ForwardOutcome>> keep_forward(const forward::Acceptance&) = 0;
 
   virtual std::string detail() const = 0;
 };
@@ -74,11 +69,10 @@ class Guard {
 std::unique_ptr<Guard> make_nft_guard();
 std::unique_ptr<Guard> make_iptables_guard(const std::string& helper);
 
-/// Adds the sets of both kinds of guard to `known`, even if an earlier process created them.
-Result<void> read_guards(const Layout& layout, Known& known);
-/// Returns the number of tables and sets that belong to either kind of guard.
-Result<std::size_t> count_guards(const Layout& layout);
-/// Removes all guards but the one named `except`. Returns a description of each removed object.
-Result<std::vector<std::string>> remove_guards(const Layout& layout, std::string_view except = {});
+// These need no Guard object, and also find what an earlier process has created.
+Result<void> read_nft_guard(const Layout& layout, Known& known);
+Result<void> read_iptables_guard(const Layout& layout, Known& known);
+Result<std::size_t> count_iptables_guard();
+Result<std::vector<std::string>> remove_iptables_guard(const Layout& layout);
 
 }  // namespace muster::lb::ipvs

@@ -111,7 +111,8 @@ Result<void> read_services(Link& link, const Layout& layout, Known& known) {
 
 Result<Known> read_kernel(const Layout& layout, Guard* guard) {
   Known known;
-  const auto read = guard != nullptr ? guard->read(known) : read_guards(layout, known);
+  auto read = guard != nullptr ? guard->read(known) : read_nft_guard(layout, known);
+  if (read && guard == nullptr) read = read_iptables_guard(layout, known);
   if (!read) return read.error();
   auto route_socket = netlink::Socket::open(NETLINK_ROUTE);
   if (!route_socket) return route_socket.error();

@@ -49,8 +49,8 @@ struct Known final : KernelState::Own {
 struct Layout {
   std::string table;                 // guard_table()
   std::string helper{kIpsetHelper};  // where muster-ipset listens
-  std::optional<Prefix> range_v4;
-  std::optional<Prefix> range_v6;
+  std::optional<Prefix> range_v4 = {};
+  std::optional<Prefix> range_v6 = {};
   const std::optional<Prefix>& range(Family family) const {
     return family == Family::v4 ? range_v4 : range_v6;
   }

@@ -102,8 +102,8 @@ void StaleJudge::spare(const std::vector<Command>& commands) {
 }
 
 bool DriverConfig::is_probe(const Vip& vip) const {
-  const auto& range = vip.endpoint.address.is_v4() ? range_v4 : range_v6;
-  return range && vip.endpoint == probe_endpoint(*range);
+  const auto& vips = range(vip.endpoint.address.family());
+  return vips && vip.endpoint == probe_endpoint(*vips);
 }
 
 }  // namespace muster::lb

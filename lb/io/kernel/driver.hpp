@@ -37,13 +37,13 @@ enum class Errc {
   missing_feature,    // it has, but not all that is needed: see status().last_error
   bad_range,          // a Vip range is not `address/length`
   no_bpf_build,       // muster was built without the bpf driver
-  no_bpf,             // the kernel cannot run its programs: see Driver::detail()
+  no_bpf,             // the kernel cannot run its programs: see OpenError::detail
   no_bpf_fs,          // no BPF file system at /sys/fs/bpf
   no_cgroup2,         // no cgroup2 hierarchy, or not its root
   bpf_not_permitted,  // CAP_BPF is missing, or the BPF file system is not ours to write
   range_taken,        // hosts that this node has to reach have addresses in a Vip range
   ipvs_settings,      // net.ipv4.vs.* is not as it has to be, and not ours to write
-  no_iptables,        // ipset or iptables cannot do what has to be around IPVS: see detail()
+  no_iptables,        // ipset or iptables cannot do what has to be around IPVS: see the detail
   no_ipset_helper,    // muster-ipset, which changes those, cannot be reached
 };
 const boost::system::error_category& error_category() noexcept;
@@ -70,7 +70,7 @@ struct DriverConfig {
   std::function<bool(const Vip&, const Endpoint&)> is_declared = {};
   /// IPVS: what is to stand around it: `nft`, `iptables`, or `auto`, nft where the kernel has it.
   std::string guard = "auto";
-  /// Its rules let connections to Vips through from the start, as keep_forward() will ask.
+  /// Its rules let connections to Vips through from the start, as ForwardRules will ask.
   bool forward_accept = false;
   /// bpf: the cgroup2 folder whose processes are served without nftables. Empty: all, the root's.
   std::string bpf_cgroup = {};
@@ -79,22 +79,25 @@ struct DriverConfig {
   /// open() finds out what there is, and changes no settings.
   bool check_only = false;
 
+  const std::optional<Prefix>& range(Family family) const {
+    return family == Family::v4 ? range_v4 : range_v6;
+  }
   /// Returns true for the VIPs of the self-test, whose connections are not reported.
   bool is_probe(const Vip& vip) const;
 };
 
 struct Capabilities {
   std::string driver;
-  bool syn_failover = false;  // a dead backend costs a client one retransmission, not the connect
-  std::string syn_failover_missing;  // why not; empty if it is there
+  /// Why a connection to a dead backend fails instead of moving on; empty if it moves on.
+  std::string syn_failover_missing = {};
   /// Why backends that do not answer are not noticed; empty if they are, or SYN failover is
   /// missing.
   std::string ejection_missing = {};
-  std::string passed_over;  // driver auto: why not a better one; empty if there is none
-  std::string guard = {};   // IPVS: `nft` or `iptables`
+  std::string passed_over = {};  // driver auto: why not a better one; empty if there is none
+  std::string guard = {};        // IPVS: `nft` or `iptables`
   /// Chains of iptables that drop what is sent to Vips, as far as only the guard can tell.
   std::vector<std::string> dropping = {};
-  bool has_separate_counters = false;  // Driver::read_counts() works
+  bool has_separate_counters = false;  // DriverReader::read_counts() works
 };
 
 /// Rules that are there once some Vip has needed them.
@@ -189,7 +192,8 @@ class StaleJudge {
   std::set<std::pair<Vip, Endpoint>> joined_;  // guarded by mutex_
 };
 
-/// What keep_forward() found and did. Chains are named as nft(8) names them: `ip filter FORWARD`.
+/// What an update of the accept rules found and did. Chains are named as nft(8) names them: `ip
+/// filter FORWARD`.
 struct ForwardOutcome {
   std::size_t changed = 0;            // rules put in or taken out
   std::vector<std::string> standing;  // chains that hold all of ours
@@ -227,119 +231,100 @@ struct SlotCount {
   std::uint64_t connections = 0;
 };
 
-/// One way to balance in a kernel, in the network namespace it was opened in.
-///
-/// adopt(), apply(), publish_routes() and what is watched belong to the control thread. read(),
-/// read_counts(), flush_udp(), forget_clients(), keep_forward() and retire_others() use sockets of
-/// their own and may run on one other thread at the same time.
+/// The part of a driver that changes the kernel. The control thread owns it. No function has a
+/// default, so the compiler rejects a driver that omits one.
 class Driver {
  public:
   virtual ~Driver() = default;
 
-  /// Must succeed before anything else is called. Errors: Errc, or what the kernel said.
-  virtual Result<Capabilities> open(const DriverConfig& config) = 0;
+  /// `is_split`: the weights must divide the new connections between a canary and the main app.
+  virtual PolicyChoice choose_policy(Policy requested, bool is_split) const = 0;
+  /// Returns true while a VIP's weights depend on DriverReader::sample_connections().
+  virtual bool needs_samples() const = 0;
+  /// Returns nothing unless the kernel implements least connections itself.
+  virtual std::optional<OpenCounts> read_open_connections(const Vip& vip) = 0;
+
+  /// Accepts a result of DriverReader::read() as the kernel's state. It may empty `state.own`.
+  virtual void adopt(const KernelState& state) = 0;
+  /// Returns true if another read would find nothing new, because drain_monitor() has reported no
+  /// change since adopt(). Other programs' tables do not matter.
+  virtual bool untouched() = 0;
+  /// Applies all of `transaction` or nothing. IPVS has no transactions, so an error from its kernel
+  /// can leave a part applied. After an error, the caller must read and plan again, or split the
+  /// transaction to find the rejected VIP. Applying a part twice is harmless.
+  virtual Result<void> apply(const Transaction& transaction) = 0;
+
+  /// Returns this node's source addresses, as routes::find_sources() does.
+  virtual RouteSources find_sources(const RouteSources& before) = 0;
+  /// Reconciles the routes and the set of bridges, and returns the number of changes.
+  virtual Result<std::size_t> publish_routes(const RouteSources& sources) = 0;
+  /// Returns true if apply() has changed the set of needed routes since publish_routes().
+  virtual bool routes_outdated() const = 0;
+
+  /// Becomes readable when another program may have changed muster's state.
+  virtual int monitor_fd() const noexcept = 0;
+  /// Reads the pending notifications.
+  virtual ForeignChanges drain_monitor() = 0;
+
+  /// Returns the kernel's description of the last error, if it gave one.
+  virtual std::string detail() const = 0;
+};
+
+/// The part of a driver that does slow work. One worker thread owns it, and may use it while the
+/// control thread uses the Driver.
+class DriverReader {
+ public:
+  virtual ~DriverReader() = default;
 
   /// The result may be inconsistent if the table changes during the read. The caller tracks its own
   /// changes, and the monitor reports those of other programs. Repairs damaged rules first, unless
   /// the driver is `check_only`.
   virtual Result<KernelState> read() = 0;
-
   /// Returns the slots that have counted anything, in any order. This costs far less than read().
   /// A slot may be missing or repeated while the table changes. The self-test's may be omitted.
-  virtual Result<std::vector<SlotCount>> read_counts() { return std::vector<SlotCount>{}; }
-
-  /// Returns true if a TCP connection to an app's VIP may have entered conntrack since `time`. Only
-  /// a driver whose counters can miss a connection needs it. Runs on the thread of read().
-  virtual bool may_have_connected_since(TimePoint /*time*/) { return false; }
-
-  /// `is_split`: the weights must divide the new connections between a canary and the main app.
-  virtual PolicyChoice choose_policy(Policy requested, bool /*is_split*/) const {
-    if (requested != Policy::least_connections) return {requested};
-    return {Policy::random, "least_connections needs the nft or ipvs driver"};
-  }
-
-  /// Returns true while a VIP's weights depend on sample_connections().
-  virtual bool needs_samples() const { return false; }
-  /// Runs on the thread of read().
-  virtual Result<ConnectionSamples> sample_connections() { return ConnectionSamples{}; }
-  /// Asks a kernel that implements least connections itself. Control thread.
-  virtual std::optional<OpenCounts> read_open_connections(const Vip&) { return std::nullopt; }
-
-  /// Returns the final counter values of the slots that apply() has replaced or dropped since the
-  /// last call. Call it after each read, on the reading thread.
-  virtual std::vector<SlotCount> take_removed_counts() { return {}; }
-
-  /// Takes what read() brought for what is there, as the caller does from now on; may empty `own`.
-  virtual void adopt(const KernelState& state) = 0;
-
-  /// Returns true if another read() would find nothing new, because drain_monitor() has reported no
-  /// change since adopt(). Other programs' tables do not matter.
-  virtual bool untouched() { return false; }
-
-  /// Carries out all of `transaction` or nothing; where a kernel has no transactions (IPVS), what
-  /// does not fit is refused as a whole, and what the kernel then refuses may leave a part behind.
-  /// After an error read again and plan anew, except that a batch may be split to find out which
-  /// Vip the kernel objects to: carrying out a part twice is harmless.
-  virtual Result<void> apply(const Transaction& transaction) = 0;
-
-  /// Makes our routes, and what else depends on this node's addresses and bridges, exactly this;
-  /// returns how many things had to be changed.
-  virtual Result<std::size_t> publish_routes(const RouteSources& sources) = 0;
-
-  /// Returns true if apply() has changed the set of needed routes since publish_routes().
-  virtual bool routes_outdated() const { return false; }
-
-  /// The address this node talks to others with, by its routing table; none: no such family.
-  virtual RouteSources find_sources() = 0;
+  virtual Result<std::vector<SlotCount>> read_counts() = 0;
+  /// Returns the final counter values of the slots that Driver::apply() has replaced or dropped
+  /// since the last call. Call it after each read.
+  virtual std::vector<SlotCount> take_removed_counts() = 0;
+  /// Returns true if a TCP connection that the counters miss may have begun since `time`.
+  virtual bool may_have_connected_since(TimePoint time) = 0;
+  virtual Result<ConnectionSamples> sample_connections() = 0;
 
   /// Deletes the UDP flows that `judge` reports as stale, and returns their number.
   virtual Result<std::size_t> flush_udp(const StaleJudge& judge) = 0;
-
-  /// Lets go the clients with affinity (Selector) of these Vips whose backend is not kept; returns
-  /// how many there were.
-  virtual Result<std::size_t> forget_clients(const StaleJudge&) { return std::size_t{0}; }
-
-  /// Becomes readable when take_unanswered() has something; -1: never.
-  virtual int unanswered_fd() const noexcept { return -1; }
-  virtual std::vector<Unanswered> take_unanswered() { return {}; }
-
-  /// Becomes readable when something of ours may have been changed by somebody else; -1: never.
-  virtual int monitor_fd() const noexcept = 0;
-  /// Reads the pending notifications.
-  virtual ForeignChanges drain_monitor() = 0;
-
-  /// Keeps rules in other programs' firewalls that accept forwarded connections to `accepted`, and
-  /// no others of ours there; empty: takes all of ours away. Like read(), with a socket of its own.
-  virtual Result<ForwardOutcome> keep_forward(const forward::Acceptance&) {
-    return ForwardOutcome{};
-  }
-  /// The same for firewalls that only this driver can change; none: there is no such.
-  virtual std::optional<Result<ForwardOutcome>> keep_own_forward(const forward::Acceptance&) {
-    return std::nullopt;
-  }
-
-  /// All that is wanted is in place, and the cluster's state is complete: takes away what another
-  /// driver has left behind, once no connection needs it. Returns how much that was.
-  virtual Result<std::size_t> retire_others() { return std::size_t{0}; }
-
-  /// How many tables and routes of this driver's are in the kernel. Needs no open().
-  virtual Result<std::size_t> present() = 0;
-
-  /// Connections that cleanup() would break. Needs no open().
-  virtual Result<std::size_t> held_connections() { return std::size_t{0}; }
-
-  /// Removes what is ours; see lb::cleanup(). Needs no open().
-  virtual Result<std::vector<std::string>> cleanup() = 0;
-
-  /// The kernel's own words about the last error, if it had any.
-  virtual std::string detail() const = 0;
-
   /// Deletes the conntrack entries of TCP connections to `vips` that began while the rules were
-  /// missing, and returns their number. Runs on the thread of read().
-  virtual Result<std::size_t> flush_untranslated_tcp(const std::vector<Vip>& /*vips*/) {
-    return std::size_t{0};
-  }
+  /// missing, and returns their number.
+  virtual Result<std::size_t> flush_untranslated_tcp(const std::vector<Vip>& vips) = 0;
+  /// Deletes the affinity of clients whose backend is stale, and returns their number.
+  virtual Result<std::size_t> forget_clients(const StaleJudge& judge) = 0;
+  /// Reconciles the accept rules in a firewall that only this driver can change, if there is one.
+  virtual std::optional<Result<ForwardOutcome>> keep_own_forward(
+      const forward::Acceptance& acceptance) = 0;
 };
+
+class UnansweredWatch;
+
+/// A driver for the network namespace that it was opened in.
+struct OpenedDriver {
+  struct Host {
+    std::string ipset_helper;
+    bool has_previous_driver = false;  // nft's state was in the kernel for ipvs, or the reverse
+  };
+
+  Capabilities capabilities;
+  std::unique_ptr<Driver> driver = {};
+  std::unique_ptr<DriverReader> reader = {};
+  std::shared_ptr<UnansweredWatch> unanswered = {};  // the control thread's; null without ejection
+  /// Set only for the host's kernel, which also has firewalls and possibly another driver's state.
+  std::optional<Host> host = {};
+};
+
+struct OpenError {
+  ErrorCode code;           // an Errc, or the kernel's error
+  std::string detail = {};  // the specific cause, if known
+};
+using OpenResult = Result<OpenedDriver, OpenError>;
+using DriverOpener = std::function<OpenResult(const DriverConfig&)>;
 
 }  // namespace muster::lb
 

@@ -137,4 +137,18 @@ std::vector<BridgePort> container_ports(netlink::Socket& socket) {
   return found;
 }
 
+Result<std::vector<std::string>> remove_all(netlink::Socket& socket, std::uint8_t mark) {
+  const auto found = ours(socket, mark);
+  if (!found) return found.error();
+  const auto gone = put(socket, mark, {});
+  if (!gone && gone.error().value() == EPERM) return Errc::not_permitted;
+  if (!gone) return gone.error();
+  std::vector<std::string> removed;
+  for (const Route& route : *found) {
+    removed.push_back("route " + route.destination.to_string() + " (protocol " +
+                      std::to_string(mark) + ")");
+  }
+  return removed;
+}
+
 }  // namespace muster::lb::routes

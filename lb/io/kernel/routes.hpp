@@ -64,6 +64,9 @@ Result<std::vector<Route>> ours(netlink::Socket& socket, std::uint8_t mark);
 Result<std::size_t> put(netlink::Socket& socket, std::uint8_t mark,
                         const std::vector<Route>& wanted);
 
+/// Removes the routes with this mark, and returns a description of each.
+Result<std::vector<std::string>> remove_all(netlink::Socket& socket, std::uint8_t mark);
+
 /// The interface that packets from an address of this node leave by, and what they may hold. Routes
 /// to Vips have to say it: by themselves they would have what fits `lo`. 0: not known.
 struct Uplink {

@@ -104,6 +104,18 @@ std::vector<Unanswered> UnansweredWatch::drain() {
   return all;
 }
 
+Result<void> watch_unanswered(OpenedDriver& opened, netlink::Source* source) {
+  auto watch = UnansweredWatch::open(source);
+  if (watch) {
+    opened.unanswered = std::make_shared<UnansweredWatch>(std::move(*watch));
+  } else if (netlink::is_passing(watch.error())) {
+    return watch.error();
+  } else {
+    opened.capabilities.ejection_missing = watch.error().message();
+  }
+  return {};
+}
+
 bool are_conntrack_events_off() {
   return read_sysctl("/proc/sys/net/netfilter/nf_conntrack_events") == 0U;
 }

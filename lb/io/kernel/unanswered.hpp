@@ -41,6 +41,9 @@ class UnansweredWatch {
   std::optional<netlink::Socket> lookups_;  // only in the host's namespace
 };
 
+/// Sets `opened.unanswered`, or else `ejection_missing`. Fails only if the error is transient.
+Result<void> watch_unanswered(OpenedDriver& opened, netlink::Source* source = nullptr);
+
 /// Returns true if net.netfilter.nf_conntrack_events is 0 in the calling thread's namespace. The
 /// kernel then reports only the flows for which a rule requests events.
 bool are_conntrack_events_off();

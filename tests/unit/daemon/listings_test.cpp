@@ -72,8 +72,7 @@ class Node {
   FakeKernel kernel_;
   boost::asio::io_context context_;
   prometheus::Registry registry_;
-  lb::Balancer balancer_{
-      context_.get_executor(), std::make_unique<FakeDriver>(kernel_), {}, registry_};
+  lb::Balancer balancer_{context_.get_executor(), fake_driver_opener(kernel_), {}, registry_};
   api::Vips vips_;
   TaskList tasks_;
   std::map<std::string, api::VipReport> reports_;  // by address

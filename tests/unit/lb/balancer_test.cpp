@@ -45,7 +45,7 @@ Task web(int i) {
 /// A Balancer on a fake kernel, and a loop that is run by hand.
 struct Fixture {
   explicit Fixture(FakeKernel& kernel, BalancerOptions options = {})
-      : balancer{context.get_executor(), std::make_unique<FakeDriver>(kernel), options, registry},
+      : balancer{context.get_executor(), fake_driver_opener(kernel), options, registry},
         group{context.get_executor()} {
     REQUIRE(balancer.start().has_value());
   }
@@ -258,8 +258,7 @@ TEST_CASE("a bad range and a missing privilege are told before anything is done"
     prometheus::Registry registry;
     BalancerOptions options;
     options.vip_range_v4 = range;
-    Balancer balancer{context.get_executor(), std::make_unique<FakeDriver>(kernel), options,
-                      registry};
+    Balancer balancer{context.get_executor(), fake_driver_opener(kernel), options, registry};
     const auto started = balancer.start();
     REQUIRE_FALSE(started.has_value());
     CHECK(started.error() == Errc::bad_range);

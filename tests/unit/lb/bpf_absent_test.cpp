@@ -26,9 +26,7 @@ TEST_CASE("a muster that was built without driver bpf says so, and what would me
   SUBCASE("muster agent") {
     boost::asio::io_context context;
     prometheus::Registry registry;
-    auto driver = make_driver("bpf");
-    REQUIRE(driver.has_value());
-    Balancer balancer{context.get_executor(), *std::move(driver), {}, registry};
+    Balancer balancer{context.get_executor(), driver_opener("bpf"), {}, registry};
     const auto started = balancer.start();
     REQUIRE_FALSE(started.has_value());
     CHECK(started.error() == Errc::no_bpf_build);

@@ -10,7 +10,6 @@ namespace {
 TEST_CASE("the fake driver keeps the drivers' contract") {
   FakeKernel kernel;
   FakeDriver driver{kernel};
-  REQUIRE(driver.open({}).has_value());
   DriverContract{driver}.run();
 }
 

@@ -24,7 +24,7 @@ ClusterDelta delta_of(std::vector<Change<Task>> tasks, bool complete = true) {
 }
 
 /// Works as Balancer does, reading after each error; false if it takes for ever.
-bool settle(Programmer& programmer, Driver& driver) {
+bool settle(Programmer& programmer, FakeDriver& driver) {
   for (int i = 0; i < 50; ++i) {
     if (!programmer.knows_kernel()) {
       auto state = driver.read();
