@@ -60,9 +60,9 @@ Result<std::size_t> DriverHandover::Remains::remove_driver() {
   if (!has_previous_driver) return 0U;
   const ipvs::Layout layout{ipvs::guard_table(table), ipset_helper};
   const bool was_ipvs = driver != "ipvs";
-  const auto is_drained = was_ipvs ? ipvs::drain(layout) : true;
-  if (!is_drained) return is_drained.error();
-  if (!*is_drained) return 0U;
+  const auto open = was_ipvs ? ipvs::drain(layout) : 0U;
+  if (!open) return open.error();
+  if (*open > 0) return 0U;
   const auto removed = was_ipvs ? ipvs::cleanup(layout) : clean_up_nft(table);
   if (!removed) return removed.error();
   has_previous_driver = false;

@@ -44,12 +44,12 @@ static Result<void> withdraw(const Known& known, bool keeps_tcp) {
   return link->commit(changes);
 }
 
-Result<bool> drain(const Layout& layout) {
+Result<std::size_t> drain(const Layout& layout) {
   const auto known = read_kernel(layout);
   if (!known && known.error() != Errc::no_ipvs) return known.error();
-  if (!known || known->open == 0) return true;
+  if (!known || known->open == 0) return 0U;
   if (const auto done = withdraw(*known, true); !done) return done.error();
-  return false;
+  return known->open;
 }
 
 Result<std::vector<std::string>> remove_guards(const Layout& layout, std::string_view except) {

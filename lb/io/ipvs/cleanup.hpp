@@ -14,9 +14,9 @@ namespace muster::lb::ipvs {
 /// How many tables and routes of ours there are.
 Result<std::size_t> present(const Layout& layout);
 
-/// Returns true if no TCP connection uses muster's services. Otherwise, it removes the UDP
-/// services, and gives the others no new connections.
-Result<bool> drain(const Layout& layout);
+/// Returns the number of TCP connections through muster's services. If there are any, it removes
+/// the UDP services, and gives the others no new connections.
+Result<std::size_t> drain(const Layout& layout);
 
 /// Removes all guards but the one named `except`. Returns a description of each removed object.
 Result<std::vector<std::string>> remove_guards(const Layout& layout, std::string_view except = {});
