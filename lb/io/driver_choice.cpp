@@ -10,8 +10,8 @@
 namespace muster::lb {
 namespace {
 
-/// Whom balancing would take away from this node, in words; empty: nobody.
-std::string taken_away(const DriverConfig& config) {
+/// Describes an address that load balancing would make unreachable, if there is one.
+std::string find_unreachable(const DriverConfig& config) {
   auto socket = netlink::Socket::open(NETLINK_ROUTE);
   for (const auto& range : {config.range_v4, config.range_v6}) {
     if (!range) continue;
@@ -47,8 +47,8 @@ bool is_driver_name(std::string_view name) noexcept {
 OpenResult open_driver(std::string_view name, const DriverConfig& config,
                        const std::string& helper) {
   if (!is_driver_name(name)) return OpenError{Errc::bad_driver};
-  if (const std::string taken = taken_away(config); !taken.empty()) {
-    return OpenError{Errc::range_taken, taken};
+  if (const std::string lost = find_unreachable(config); !lost.empty()) {
+    return OpenError{Errc::range_taken, lost};
   }
   // These checks close their sockets, which would take long after a driver's probes.
   const bool has_nft = may_be_present(count_nft_tables(config.table));

@@ -12,10 +12,9 @@
 namespace muster::lb {
 namespace {
 
-/// Keepalives come after 7,200 s (tcp_keepalive_time): connections that send them stay.
+/// Exceeds the 7,200 s until the first keepalive (tcp_keepalive_time).
 constexpr std::uint32_t kTcpSeconds = 7500;
-/// As conntrack has it for Vips. Where it is the client that has closed its end IPVS gives the
-/// server 60 s, which nothing changes.
+/// Equals conntrack's timeout for VIPs. After the client has closed, IPVS always allows 60 s.
 constexpr std::uint32_t kServerClosedSeconds = 3600;
 
 class IpvsReader final : public DriverReader {

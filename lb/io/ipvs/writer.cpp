@@ -20,9 +20,8 @@ using ipvs::Known;
 using ipvs::Wish;
 using Kind = ipvs::Change::Kind;
 
-/// `lo` takes 65,536 octets at a time. IPVS, which comes after it, gives larger ones than the
-/// network does back to the socket: the first large udp datagram to each Vip would be lost. By IPv6
-/// all are: __mtu_check_toobig_v6() sees them before they are cut.
+/// With the MTU of `lo`, IPVS would reject the first large UDP datagram to each VIP. With IPv6 it
+/// rejects all of them, because __mtu_check_toobig_v6() precedes fragmentation.
 constexpr std::uint32_t kNetworkMtu = 1'500;
 
 /// The control thread's part of the ipvs driver (docs/adr/011-ipvs-and-its-guard.md).
@@ -85,12 +84,12 @@ class IpvsWriter final : public Driver {
   Monitor monitor_;
   bool has_unconfirmed_change_ = false;
   std::string detail_;
-  RouteSources sources_;  // as publish_routes() was told
+  RouteSources sources_;  // of the last publish_routes()
   std::map<Family, routes::Uplink> uplinks_;
-  Rng order_{std::random_device{}()};  // of backends that join together: this node's own
+  Rng order_{std::random_device{}()};  // of backends that join together; differs per node
 
-  AppliedTable shadow_;  // what apply() was asked for, as the caller numbers slots
-  ipvs::Known known_;    // what that has become in the kernel
+  AppliedTable shadow_;  // the applied commands, with the caller's slot numbers
+  ipvs::Known known_;    // the resulting kernel state
   /// Until when a backend of weight 0 may keep its connections.
   std::map<std::pair<Vip, Endpoint>, TimePoint> drains_;
 };
@@ -123,7 +122,7 @@ void IpvsWriter::adopt(const KernelState& state) {
   }
   known_ = known != nullptr ? std::move(*known) : Known{};
   shared_->guard->adopt(known_.sets);
-  // What drains without our knowing since when does so from now on.
+  // A draining backend without a known deadline gets the full period.
   std::map<std::pair<Vip, Endpoint>, TimePoint> drains;
   for (const auto& [vip, kept] : known_.services) {
     for (const auto& [backend, weight] : kept.weights) {
@@ -136,9 +135,7 @@ void IpvsWriter::adopt(const KernelState& state) {
   drains_ = std::move(drains);
 }
 
-// ---- transactions ------------------------------------------------------------------------------
-
-/// The commands' outcome, or the first that does not fit what is there.
+/// Returns the resulting state, or an error if a command does not fit the current state.
 Result<Wish> IpvsWriter::fit(const Transaction& transaction) const {
   Wish wish;
   std::set<IpAddress> hairpin = transaction.reset ? std::set<IpAddress>{} : known_.sets.hairpin;
@@ -187,9 +184,8 @@ Result<void> IpvsWriter::write_guard(bool reset, const Edits& edits) {
   return done;
 }
 
-/// What the guard must know before IPVS does: that a service is ours, or that it takes nothing new
-/// any more; and what is refused from now on, so that no connection slips through to whoever has
-/// the address outside.
+/// Returns the guard edits that must precede the IPVS changes: ownership, withdrawn admission and
+/// new refusals. Otherwise, a connection could reach the real owner of a VIP's address.
 Edits IpvsWriter::before(const Wish& wish, bool reset) const {
   const ipvs::GuardSets none;
   const ipvs::GuardSets& there = reset ? none : known_.sets;
@@ -226,7 +222,7 @@ Edits IpvsWriter::after(const Wish& wish) const {
   for (const auto& [vip, applied] : wish.vips) {
     if (!applied.refuses && known_.sets.refused.contains(vip)) edits.refused.removed.push_back(vip);
     if (!applied.selector || known_.sets.vips.contains(vip)) continue;
-    edits.vips.added.push_back(vip);  // where it says who is let in
+    edits.vips.added.push_back(vip);  // for a guard whose set admits connections
   }
   return edits;
 }
@@ -293,15 +289,14 @@ Result<void> IpvsWriter::balance(const Wish& wish, bool reset) {
     const auto kept = known_.services.find(vip);
     const Selector selector = applied.selector.value_or(
         Selector{shared_->config.policy, 0, 0});  // matters if there are weights
-    // By hash all nodes shall choose alike.
+    // With source_hash, all nodes must choose the same backend.
     const std::uint64_t order = selector.policy == Policy::source_hash ? 0 : order_.next();
     ipvs::plan_changes(
         vip, {shared_->scheduler_of(selector.policy), selector.affinity_seconds, order},
         kept != known_.services.end() ? &kept->second : nullptr, weights_of(applied), changes);
   };
   for (const auto& [vip, applied] : wish.vips) plan(vip, applied);
-  // A reset says all there is to be; but one that says nothing only clears the ground for what
-  // follows, and whoever is served meanwhile stays served.
+  // A reset lists all VIPs, unless it is empty. An empty one leaves the services in place.
   if (reset && !wish.vips.empty()) {
     for (const auto& [vip, kept] : known_.services) {
       if (!wish.vips.contains(vip)) plan(vip, Applied{});
@@ -321,7 +316,7 @@ Result<void> IpvsWriter::balance(const Wish& wish, bool reset) {
 Result<void> IpvsWriter::apply(const Transaction& transaction) {
   if (!transaction.reset && transaction.commands.empty()) return {};
   if (transaction.reset) {
-    // What was adopted says nothing about a table that is not ours.
+    // The adopted state says nothing about a table of another schema.
     auto now = ipvs::read_kernel(shared_->layout, shared_->guard.get());
     if (!now) return now.error();
     known_ = std::move(*now);
@@ -329,7 +324,7 @@ Result<void> IpvsWriter::apply(const Transaction& transaction) {
   }
   const auto wish = fit(transaction);
   if (!wish) return wish.error();
-  // nf_tables refuses by itself where there is no table.
+  // The nft driver returns the same error without a table.
   if (!transaction.reset && known_.tables == 0) return netlink::errno_code(ENOENT);
   const Edits first = before(*wish, transaction.reset);
   if (const auto done = write_guard(transaction.reset, first); !done) return done;
@@ -345,8 +340,6 @@ Result<void> IpvsWriter::apply(const Transaction& transaction) {
   }
   return {};
 }
-
-// ---- after transactions and comparisons: routes, and removing what has drained -----------------
 
 bool IpvsWriter::outside_range(const IpAddress& address) const {
   const auto& range = shared_->layout.range(address.family());
@@ -365,7 +358,7 @@ routes::Route IpvsWriter::route_to(const Prefix& destination, const IpAddress& s
           .local = true};
 }
 
-/// Only once publish_routes() has said from which address; it catches up with those before.
+/// Skips a family without a source address. publish_routes() adds its routes later.
 Result<void> IpvsWriter::route_addresses(const std::vector<IpAddress>& addresses) {
   for (const IpAddress& address : addresses) {
     const auto source = source_of(address.family());
@@ -387,14 +380,14 @@ std::set<IpAddress> IpvsWriter::addresses_wanted() const {
   return wanted;
 }
 
-/// Whether the guard's set `vips` is to hold the Vip of a service of ours.
+/// Returns true if the guard's set `vips` must contain this service's VIP.
 bool IpvsWriter::is_claimed(const ipvs::Kept& kept) const {
   return !shared_->guard->vips_set_admits() ||
          std::any_of(kept.weights.begin(), kept.weights.end(),
                      [](const auto& one) { return one.second > 0; });
 }
 
-/// That set is as it has to be.
+/// Reconciles the guard's set `vips`.
 Result<void> IpvsWriter::mend_claims() {
   Edits edits;
   for (const auto& [vip, kept] : known_.services) {
@@ -409,8 +402,7 @@ Result<void> IpvsWriter::mend_claims() {
   return write_guard(false, edits);
 }
 
-/// Whether the connections of a backend without weight have had their time, which begins when it is
-/// declared no more: till then it has not left.
+/// Returns true if the drain period has ended. It begins when the backend is no longer declared.
 bool IpvsWriter::is_due(const Vip& vip, const Endpoint& backend, TimePoint now) {
   if (shared_->config.is_declared && shared_->config.is_declared(vip, backend)) {
     drains_[{vip, backend}] = now + shared_->config.drain;
@@ -420,7 +412,7 @@ bool IpvsWriter::is_due(const Vip& vip, const Endpoint& backend, TimePoint now) 
   return drain == drains_.end() || drain->second <= now;
 }
 
-/// Takes away backends that have drained, services without any, and what was there for their sake.
+/// Removes drained backends, empty services, and their routes and guard elements.
 Result<std::size_t> IpvsWriter::sweep() {
   std::vector<ipvs::Change> changes;
   const TimePoint now = Clock::now();
@@ -467,7 +459,7 @@ Result<std::size_t> IpvsWriter::publish_routes(const RouteSources& sources) {
   sources_ = sources;
   routes::Tally tally;
   tally.add(ipvs::set_sysctls(detail_));
-  if (const auto swept = sweep(); !swept) tally.add(swept);  // what has drained is no repair
+  if (const auto swept = sweep(); !swept) tally.add(swept);  // not counted as repairs
   std::vector<routes::Route> wanted;
   std::set<std::uint32_t> uplinks;
   WatchedRoutes watched;

@@ -109,7 +109,7 @@ bool has_all_classes(const KernelState& state) {
 }
 
 Result<KernelState> NftReader::read_tables() {
-  const KernelState other{.schema = KernelState::Schema::other};
+  KernelState other{.schema = KernelState::Schema::other};
   nft::ElementReader elements;
   std::size_t there = 0;
   for (const Family family : kFamilies) {
