@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <vector>
 
 #include <boost/asio/awaitable.hpp>
@@ -9,6 +10,7 @@
 #include "base/cluster_delta.hpp"
 #include "cluster/core/table.hpp"
 #include "daemon/lb/client_waker.hpp"
+#include "daemon/lb/removed_task_file.hpp"
 #include "daemon/lb/reset_reporter.hpp"
 #include "daemon/runtime.hpp"
 #include "lb/core/departed_tasks.hpp"
@@ -23,6 +25,8 @@ class DeadConnections {
   DeadConnections(Runtime& runtime, const cluster::Table& view, ClientWaker& waker,
                   ResetReporter& reporter);
 
+  /// Reads the tasks that the previous run has left unresolved. Blocks on the disk.
+  void restore();
   void record(const ClusterDelta& delta);
   /// Forgets all tasks if the configuration has turned the resets off.
   void reload();
@@ -30,6 +34,7 @@ class DeadConnections {
   boost::asio::awaitable<void> run();
 
  private:
+  void save_if_changed();
   boost::asio::awaitable<void> run_round();
   // The steps of a round, in order. Each leaves in `suspects_` the endpoints for the next one.
   boost::asio::awaitable<void> keep_connected();
@@ -59,6 +64,8 @@ class DeadConnections {
   ResetReporter& reporter_;
   boost::asio::steady_timer timer_;
   lb::DepartedTasks departed_;
+  std::optional<RemovedTaskFile> file_;  // set by restore()
+  lb::DepartedTasks::Tasks saved_;
   lb::DepartedEndpoints suspects_;
   std::vector<Prefix> routed_;  // as of the round's start; see lb::RoutedRanges
   /// As of the round's start. A later connection may lead to a successor at the same endpoint.

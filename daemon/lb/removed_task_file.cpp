@@ -12,7 +12,6 @@
 namespace muster::daemon {
 namespace {
 
-constexpr const char* kRemovedTasksFile = "removed-tasks";
 constexpr std::size_t kMaxRemovedTasksBytes = std::size_t{256} << 20U;  // 4,000 of the largest
 
 void write_removed_tasks(const std::filesystem::path& path, const std::vector<Task>& tasks) {
@@ -21,8 +20,7 @@ void write_removed_tasks(const std::filesystem::path& path, const std::vector<Ta
     std::filesystem::remove(path, ignored);
   } else if (const auto done = replace_file(path, encode_removed_tasks(tasks)); !done) {
     spdlog::warn(
-        "lb: cannot write {}: {}; after a restart, connections to superseded MUSTER_SINGLE tasks "
-        "may stay open",
+        "lb: cannot write {}: {}; after a restart, connections to ended tasks may stay open",
         path.string(), done.error().message());
   }
 }
@@ -62,9 +60,8 @@ std::optional<std::vector<Task>> decode_removed_tasks(std::span<const std::byte>
 }
 
 RemovedTaskFile::RemovedTaskFile(const std::filesystem::path& directory,
-                                 boost::asio::any_io_executor disk)
-    : path_{directory.empty() ? directory : directory / kRemovedTasksFile},
-      disk_{std::move(disk)} {}
+                                 boost::asio::any_io_executor disk, const char* name)
+    : path_{directory.empty() ? directory : directory / name}, disk_{std::move(disk)} {}
 
 std::vector<Task> RemovedTaskFile::load() const {
   if (path_.empty()) return {};

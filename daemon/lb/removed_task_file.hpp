@@ -19,12 +19,13 @@ std::vector<std::byte> encode_removed_tasks(std::span<const Task> tasks);
 /// Returns nothing if the bytes are damaged or have an unknown version.
 std::optional<std::vector<Task>> decode_removed_tasks(std::span<const std::byte> bytes);
 
-/// The file `removed-tasks` in the state directory. It has the MUSTER_SINGLE tasks that have left
-/// the cluster state, and may still have connections. Both functions log their errors.
+/// A file in the state directory with tasks that have left the cluster state, and may still have
+/// connections. Both functions log their errors.
 class RemovedTaskFile {
  public:
   /// Without a `directory`, nothing is saved. `disk` must run its jobs in order.
-  RemovedTaskFile(const std::filesystem::path& directory, boost::asio::any_io_executor disk);
+  RemovedTaskFile(const std::filesystem::path& directory, boost::asio::any_io_executor disk,
+                  const char* name = "removed-tasks");
 
   /// Blocks on the disk.
   std::vector<Task> load() const;

@@ -37,20 +37,48 @@ std::set<Endpoint> endpoint_set(const DepartedEndpoints& departed) {
   return endpoints;
 }
 
-void DepartedTasks::record(const ClusterDelta& delta, TimePoint now) {
+bool DepartedTasks::record(const ClusterDelta& delta, TimePoint now) {
+  bool has_lost_task = false;
   for (const auto& [before, after] : delta.tasks) {
     const bool has_left =
         before && (!after || after->agent_id != before->agent_id ||
                    (is_lost_and_replaced(*after) && !is_lost_and_replaced(*before)));
-    if (has_left && !before->ports.empty() && tasks_.size() < kMaxTasks) {
-      if (tasks_.empty()) first_departure_ = now;
-      last_event_ = now;
-      tasks_[placement_of(*before)] = {.task = before, .departed_at = now, .endpoints = {}};
+    if (has_left && !before->ports.empty()) {
+      add(before, before->host_down, now);
+      has_lost_task = has_lost_task || before->host_down;
     }
-    if (!after || tasks_.empty() || is_lost_and_replaced(*after)) continue;
-    tasks_.erase(placement_of(*after));
-    if (preference_of(*after) == TaskPreference::serving) end_waiting_for(*after, now);
+    if (after) record_presence(*after, now);
   }
+  return has_lost_task;
+}
+
+void DepartedTasks::add(std::shared_ptr<const Task> task, bool is_worth_saving, TimePoint now) {
+  if (tasks_.size() >= kMaxTasks) return;
+  if (tasks_.empty()) first_departure_ = now;
+  last_event_ = now;
+  Entry& entry = tasks_[placement_of(*task)];
+  entry = {.task = std::move(task),
+           .departed_at = now,
+           .endpoints = {},
+           .is_worth_saving = is_worth_saving};
+}
+
+void DepartedTasks::record_presence(const Task& task, TimePoint now) {
+  if (tasks_.empty() || is_lost_and_replaced(task)) return;
+  tasks_.erase(placement_of(task));
+  if (preference_of(task) == TaskPreference::serving) end_waiting_for(task, now);
+}
+
+DepartedTasks::Tasks DepartedTasks::worth_saving() const {
+  Tasks tasks;
+  for (const auto& [key, entry] : tasks_) {
+    if (entry.is_worth_saving) tasks.push_back(entry.task);
+  }
+  return tasks;
+}
+
+void DepartedTasks::mark_connected(const DepartedEndpoint& departed) {
+  if (contains(departed)) tasks_.at(placement_of(*departed.task)).is_worth_saving = true;
 }
 
 /// All endpoints stop waiting, because one search of the view serves them all.

@@ -43,7 +43,19 @@ class DepartedTasks {
   static constexpr int kCostFactor = 60;
   static constexpr unsigned kMaxAttempts = 3;
 
-  void record(const ClusterDelta& delta, TimePoint now);
+  using Tasks = std::vector<std::shared_ptr<const Task>>;
+
+  /// Returns true if a task has departed whose host is down.
+  bool record(const ClusterDelta& delta, TimePoint now);
+  /// Forgets the departure of a task that is in the view, unless it was replaced.
+  void record_presence(const Task& task, TimePoint now);
+
+  /// Returns the tasks that a restart must not forget: their host was down when they departed, or a
+  /// round has found connections to them.
+  Tasks worth_saving() const;
+  void mark_connected(const DepartedEndpoint& departed);
+  /// Adds a task that an earlier run has saved.
+  void restore(std::shared_ptr<const Task> task, TimePoint now) { add(std::move(task), true, now); }
 
   /// Returns TimePoint::max() while there is nothing to check.
   TimePoint next_round() const;
@@ -74,8 +86,10 @@ class DepartedTasks {
     std::shared_ptr<const Task> task;
     TimePoint departed_at;
     std::map<Endpoint, Progress> endpoints;  // empty until the task's first round
+    bool is_worth_saving = false;
   };
 
+  void add(std::shared_ptr<const Task> task, bool is_worth_saving, TimePoint now);
   Progress* find(const DepartedEndpoint& departed);
   void end_waiting_for(const Task& serving, TimePoint now);
 

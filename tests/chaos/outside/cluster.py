@@ -164,12 +164,12 @@ class SoakCluster:
     def restart_daemon(self, number: int, has_crashed: bool) -> None:
         """Waits until the new daemon has written its ranking, which needs a publisher."""
         node, began_at = self.node(number), self.traffic.now()
-        self.history.restarts.append((node.address, (began_at, NEVER)))
+        self.history.restarts.append((began_at, NEVER))
         if has_crashed:
             node.kill()
         self.site.restart(node, self.programs[number])
         wait_until(lambda: not any("direct return" in text for text in node.get("/v1/status")["waiting_for"]), f"node {number} has written its ranking")
-        self.history.restarts[-1] = node.address, (began_at, self.traffic.now())
+        self.history.restarts[-1] = began_at, self.traffic.now()
 
     @contextlib.contextmanager
     def _outage(self, number: int) -> Iterator[None]:

@@ -8,7 +8,6 @@ from .traffic import RESET
 
 STALL_SECONDS = 5
 MAX_MESSAGE_GAP_SECONDS = 4  # on a busy machine, a working connection can pause for this long before an interruption begins
-RESET_SECONDS = 20  # the manual's limit from Mesos's report to a daemon's reset
 # A task's count is binomial, with a standard deviation below 10. A fair run exceeds this tolerance less than once in a million tasks.
 SAMPLES_PER_TASK, SHARE_TOLERANCE = 100, 0.55
 
@@ -47,23 +46,17 @@ def is_stall(connection: Connection, pause: Period, history: History) -> bool:
                 return False
             resumed_at = max(resumed_at, outage.period[1])
     if connection.route.is_outside and connection.route.app.has_direct_return:  # a frozen ranking misses the latest change; see ADR 020
-        resumed_at = max([resumed_at, *(period[1] for _, period in history.restarts if overlaps([period], start, began_by))])
+        resumed_at = max([resumed_at, *(period[1] for period in history.restarts if overlaps([period], start, began_by))])
     return end > resumed_at + (resumed_at - interrupted_at) + STALL_SECONDS
 
 
-def judge_lost(connection: Connection, task: Task, history: History) -> str:
+def judge_lost(connection: Connection, task: Task) -> str:
     if connection.has_moved(connection.ended_at):
         return ""
     if connection.error == RESET and connection.ended_at < task.reported_lost_at:
         return RESET_EARLY
-    if connection.role is not Role.SENDER or connection.is_closing or connection.error in ("", RESET):
-        return ""
-    if connection.route.is_outside and not connection.is_masqueraded():
-        return NOT_RESET
-    # The node that has translated the VIP resets the client, unless its daemon restarts first; see lb/README.md.
-    restarted = {address for address, period in history.restarts if overlaps([period], task.reported_lost_at, task.reported_lost_at + RESET_SECONDS)}
-    is_translator_unknown = task.app.is_dual_stack  # a container sees the node's address in the overlay
-    return "" if connection.source in restarted or (restarted and is_translator_unknown) else NOT_RESET
+    is_sending = connection.role is Role.SENDER and not connection.is_closing
+    return NOT_RESET if is_sending and connection.error not in ("", RESET) else ""
 
 
 def judge(connection: Connection, history: History) -> str:
@@ -72,7 +65,7 @@ def judge(connection: Connection, history: History) -> str:
     if stall := next((pause for pause in connection.pauses if is_stall(connection, pause, history)), None):
         return INCOMPLETE if task and task.stopped_at < stall[0] + STALL_SECONDS else STALLED
     if task and task.lost_at <= connection.ended_at:
-        return judge_lost(connection, task, history)
+        return judge_lost(connection, task)
     if connection.has_moved(failed_by):
         return ""
     if not task:

@@ -54,7 +54,7 @@ class Outage:
 @dataclasses.dataclass
 class History:
     outages: list[Outage] = dataclasses.field(default_factory=list)
-    restarts: list[tuple[str, Period]] = dataclasses.field(default_factory=list)  # a node's address, and when its ranking was frozen
+    restarts: list[Period] = dataclasses.field(default_factory=list)  # while a node's ranking was frozen
 
 
 @dataclasses.dataclass(frozen=True)

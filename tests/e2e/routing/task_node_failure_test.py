@@ -146,6 +146,22 @@ def test_masqueraded_clients_are_reset_after_the_report(receivers, gateway_rule)
         assert clients.broken() == [(dead_task, "reset")] * doomed
 
 
+def test_masqueraded_clients_are_reset_although_the_daemon_restarts_after_the_report():
+    with two_tasks(MASQUERADING, "") as app, Clients(app.site.client, app.address) as clients:
+        entry, dead_task = app.site.nodes[0], app.tasks[1]
+        clients.open(20, 20)
+        doomed = clients.tasks()[dead_task]
+        disconnect(app.site, app.hosts[dead_task])
+        wait_until(lambda: sum(one["state"] == "in" for one in app.vip(entry)["backend"]) == 1, "the entry node avoids the dead node")
+        app.end(dead_task)
+        app.settle()
+        for _ in range(2):  # a clean stop saves the state without the task
+            app.site.restart(entry)
+        wait_until(lambda: sum(bool(one.error) for one in clients.connections) >= doomed, "the clients are reset")
+        assert clients.broken() == [(dead_task, "reset")] * doomed
+        wait_until(lambda: not list(entry.directory.rglob("departed-tasks")), "the daemon has forgotten the task")
+
+
 def test_senders_behind_nat_keep_their_connections_to_an_ended_task_that_responds():
     """The task's node also has these connections in conntrack, but must leave them to the entry node."""
     with two_tasks(MASQUERADING, "") as app, filter_rules(app.site.distant_router, "forward", DROP_INCOMING_SYNS), \
