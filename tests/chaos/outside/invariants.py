@@ -31,8 +31,7 @@ def is_stall(connection: Connection, pause: Period, history: History) -> bool:
     """A response must also keep arriving after its task has exited."""
     task, (start, end) = connection.task, pause
     began_by = start + MAX_MESSAGE_GAP_SECONDS
-    if connection.has_moved(began_by):
-        return False
+    end = min(end, connection.moved_at())
     if task:
         end = min(end, task.lost_at, task.stopped_at if connection.role is Role.SENDER else NEVER)
     # TCP doubles its intervals, so the next attempt after an interruption can take as long as the interruption did.
@@ -66,7 +65,7 @@ def judge(connection: Connection, history: History) -> str:
         return INCOMPLETE if task and task.stopped_at < stall[0] + STALL_SECONDS else STALLED
     if task and task.lost_at <= connection.ended_at:
         return judge_lost(connection, task)
-    if connection.has_moved(failed_by):
+    if connection.has_moved(connection.ended_at):
         return ""
     if not task:
         return "" if overlaps((outage.period for outage in outages), connection.began_at, failed_by) else FAILED_TO_CONNECT

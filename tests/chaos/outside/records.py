@@ -92,9 +92,13 @@ class Connection:
             return route.is_outside
         return self.source != route.client if self.task else overlaps(route.app.fallbacks, self.began_at, self.began_at)
 
+    def moved_at(self) -> float:
+        """Returns the time from which a change of the entry nodes may have broken the connection, as the manual allows."""
+        changes = self.route.app.entry_changes if self.is_masqueraded() else []
+        return min((first for first, last in changes if last >= self.began_at), default=NEVER)
+
     def has_moved(self, until: float) -> bool:
-        """Returns true if a change of the entry nodes may have broken the connection, as the manual allows."""
-        return self.is_masqueraded() and overlaps(self.route.app.entry_changes, self.began_at, until)
+        return self.moved_at() <= until
 
     def __str__(self) -> str:
         server = f"{self.task.id} on node {self.task.node}, which saw {self.source}" if self.task else "no task"
