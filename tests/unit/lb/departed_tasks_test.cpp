@@ -159,3 +159,23 @@ TEST_CASE(
   other.ports[0].vips = task.ports[0].vips;
   CHECK(may_reset(task, {other}));
 }
+
+TEST_CASE("departed tasks: only those with a dead host or with connections are worth saving") {
+  const Task finished = serving_task("db", 1);
+  Task lost = serving_task("db", 2);
+  lost.host_down = true;
+  lb::DepartedTasks departed;
+  CHECK_FALSE(departed.record(ended(finished), kStart));
+  CHECK(departed.worth_saving().empty());
+  departed.mark_connected(departed.begin_round({}, kStart).at(0));
+  CHECK(departed.worth_saving().size() == 1);
+  CHECK(departed.record(ended(lost), kStart));
+
+  lb::DepartedTasks restarted;
+  for (const auto& task : departed.worth_saving()) restarted.restore(task, kStart);
+  CHECK(restarted.worth_saving().size() == 2);
+  restarted.record_presence(finished, kStart);
+  const lb::DepartedEndpoints due = restarted.begin_round({}, kStart);
+  REQUIRE(due.size() == 1);
+  CHECK(due[0].task->id == lost.id);
+}
