@@ -54,7 +54,7 @@ def judge_lost(connection: Connection, task: Task) -> str:
         return ""
     if connection.error == RESET and connection.ended_at < task.reported_lost_at:
         return RESET_EARLY
-    is_sending = connection.role is Role.SENDER and not connection.is_closing
+    is_sending = connection.role is Role.SENDER and not connection.is_half_closed
     return NOT_RESET if is_sending and connection.error not in ("", RESET) else ""
 
 

@@ -81,7 +81,7 @@ class Connection:
     pauses: list[Period] = dataclasses.field(default_factory=list)  # only the unusually long ones
     written_bytes: int = 0
     received_bytes: int = 0
-    is_closing: bool = False
+    is_half_closed: bool = False  # at the error, the server had acknowledged the client's FIN
     error: str = ""
     ended_at: float = NEVER
 

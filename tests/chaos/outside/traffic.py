@@ -22,6 +22,7 @@ GIVE_UP_SECONDS = 40  # without progress; twice the time in which a daemon reset
 TIMEOUT, RESET = "timeout", "reset"
 RESET_ERRORS = errno.ECONNRESET, errno.EPIPE, errno.ENOTCONN, errno.ECONNABORTED  # the last is for a socket that its daemon has destroyed
 
+TCP_FIN_WAIT2 = 5
 FIRST_PORT = 10_000  # below the kernel's ephemeral ports
 RESPONSE_BYTES = {Role.REQUEST: 100, Role.LATE_READER: 60_000}
 LATE_READER_BUFFER_BYTES, SERVER_SEND_BUFFER_BYTES = 8_000, 200_000
@@ -157,8 +158,9 @@ class Traffic(EventLoop):
             if ports:
                 port = ports.popleft()
                 connection = await self._connect(host, Connection(route, role, port, self.now(), seconds))
-                # The former entry node has missed the end of a moved connection, and would send the port's next one to the same task.
-                ports.append(next(unused_ports) if connection.has_moved(self.now()) else port)
+                # An entry node that has missed the end of a masqueraded connection would send the port's next one to the same task.
+                is_lost = connection.is_masqueraded() and connection.task is not None and connection.task.lost_at != NEVER and not connection.error
+                ports.append(next(unused_ports) if is_lost or connection.has_moved(self.now()) else port)
 
         async def connect_in_turn(role: Role) -> None:
             while self._is_running:
@@ -223,6 +225,7 @@ class Traffic(EventLoop):
                     del self._open[number]
                     return connection
                 connection.error = TIMEOUT if isinstance(error, TimeoutError) else describe_error(error)
+                connection.is_half_closed = client.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] == TCP_FIN_WAIT2
                 abort_on_close(client)
         self._record_progress(connection)
         connection.ended_at = self.now()
@@ -242,7 +245,6 @@ class Traffic(EventLoop):
                 if not client.recv(1):
                     return
             client.send(b".")
-        connection.is_closing = True
         client.shutdown(socket.SHUT_WR)
         await self._loop.sock_recv(client, 1)
 
