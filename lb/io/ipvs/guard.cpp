@@ -18,7 +18,7 @@
 namespace muster::lb::ipvs {
 namespace {
 
-constexpr unsigned kGuardVersion = 5;
+constexpr unsigned kGuardVersion = 4;
 
 /// A client repeats its SYN after a second.
 constexpr std::uint32_t kSynSentSeconds = 1;
