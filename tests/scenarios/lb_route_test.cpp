@@ -2,7 +2,9 @@
 #include <sys/socket.h>
 
 #include <doctest/doctest.h>
+#include <linux/rtnetlink.h>
 
+#include "lb/io/kernel/routes.hpp"
 #include "tests/scenarios/lb_firewall_commands.hpp"
 #include "tests/scenarios/lb_fixture.hpp"
 
@@ -210,6 +212,29 @@ TEST_CASE("unresponsive backends are detected even if conntrack events are disab
     net.client.run([] { connect_tcp(at("11.0.0.1:80"), std::chrono::milliseconds{1500}); });
     return node.metric("muster_lb_ejected_backends") == 1;
   }));
+}
+
+TEST_CASE("the route to a new VIP range is added before the old one is removed") {
+  MUSTER_NEEDS_NETNS();
+  const Topology net;
+  net.node.run([] {
+    auto socket = netlink::Socket::open(NETLINK_ROUTE).value();
+    const auto put = [&socket](const char* range) {
+      const routes::Route route{.destination = Prefix::parse(range).value(),
+                                .source = {},
+                                .table = RT_TABLE_MAIN,
+                                .interface = routes::kLoopback};
+      REQUIRE(routes::put(socket, routes::kNft, {route}).has_value());
+    };
+    put("11.0.0.0/16");
+    auto monitor = netlink::Socket::open(NETLINK_ROUTE).value();
+    REQUIRE(monitor.join(RTNLGRP_IPV4_ROUTE).has_value());
+    put("11.0.0.0/8");
+    for (const int expected : {RTM_NEWROUTE, RTM_DELROUTE}) {
+      netlink::Messages messages{monitor.receive_ready().value()};
+      CHECK(messages.next().value().header.nlmsg_type == expected);
+    }
+  });
 }
 
 }  // namespace

@@ -85,15 +85,24 @@ Result<std::size_t> put(netlink::Socket& socket, std::uint8_t mark,
   const std::set<Route> ways_there = without_sources(there);
   const std::set<Route> ways = without_sources(wish);
   Tally tally;
-  for (const Route& route : there) {
-    if (!ways.contains(way_of(route))) tally.add(change(socket, mark, route, Action::remove));
-  }
+  // An obsolete route stays until the new ones exist, unless one of them has its destination.
+  std::set<Prefix> destinations;
+  for (const Route& route : wish) destinations.insert(route.destination);
+  const auto remove_obsolete = [&](bool is_replaced) {
+    for (const Route& route : there) {
+      if (ways.contains(way_of(route))) continue;
+      if (destinations.contains(route.destination) != is_replaced) continue;
+      tally.add(change(socket, mark, route, Action::remove));
+    }
+  };
+  remove_obsolete(true);
   for (const Route& route : wish) {
     if (there.contains(route)) continue;
     // Where it is the same way otherwise, there is no moment without a route.
     const bool known = ways_there.contains(way_of(route));
     tally.add(change(socket, mark, route, known ? Action::replace : Action::add));
   }
+  remove_obsolete(false);
   return tally.result();
 }
 
