@@ -44,25 +44,29 @@ def dropping_syns(cluster, condition=""):
         cluster.run(host, "nft", "delete table ip test")
 
 
-def has_failing_calls(cluster, node):
-    return any(call["failed_per_second"] > 0 for call in cluster.get(node, "/v1/calls")["calls"])
+def failure_rate(cluster, node):
+    return sum(call["failed_per_second"] for call in cluster.get(node, "/v1/calls")["calls"])
 
 
-def test_connection_that_loses_one_syn_is_not_failing(cluster):
-    with dropping_syns(cluster, "numgen inc mod 2 == 0") as (node, vip):
-        assert not has_failing_calls(cluster, node)  # starts the service map
-        cluster.run(node, "curl", "-sf", f"http://{vip['address']}/", check=True)
-    wait_until(lambda: cluster.metric(node, "muster_lb_unanswered_connections_total") == 1, "the daemon notices the lost SYN")
-    for _ in range(5):
-        time.sleep(0.5)
-        assert not has_failing_calls(cluster, node)
+def test_connections_that_lose_one_syn_are_not_failing(cluster):
+    rates = []
+    with dropping_syns(cluster, "meter first { tcp sport limit rate 1/hour burst 1 packets }") as (node, vip):
+        with cluster.background(node, "python3", "-c", CLIENT, vip["address"].rsplit(":", 1)[0]) as client:
+            wait_until(lambda: rates.append(failure_rate(cluster, node)) or client.poll() is not None, "the client ends", interval=0.5)
+    assert cluster.metric(node, "muster_lb_unanswered_connections_total") > 0
+    # The rate covers 5 s. An entry that expires just before its retransmission looks like a refusal.
+    assert 5 * max(rates) < CONNECTIONS / 2, rates
 
 
 def test_retransmitted_syns_are_one_failing_connection(cluster):
+    def unanswered():
+        return sum(cluster.metric(node, "muster_lb_unanswered_connections_total") for node in cluster.nodes)
+
+    before = unanswered()
     with dropping_syns(cluster) as (node, vip), cluster.background(node, "python3", "-c", CLIENT, vip["address"].rsplit(":", 1)[0]) as client:
-        wait_until(lambda: has_failing_calls(cluster, node), "the service map shows the failures", interval=0.5)
+        wait_until(lambda: failure_rate(cluster, node) > 0, "the service map shows the failures", interval=0.5)
         client.wait()
-    assert cluster.metric(node, "muster_lb_unanswered_connections_total") >= 2 * CONNECTIONS
+    assert unanswered() - before >= 2 * CONNECTIONS
 
     def counted():
         return cluster.get(node, "/v1/vips")[0]["connections"] - vip["connections"]
