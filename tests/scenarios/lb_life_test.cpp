@@ -382,7 +382,7 @@ TEST_CASE("cleanup removes all that is ours and nothing else") {
     if (on_ipvs()) expected.emplace_back("IPVS services: 2");
     if (on_bpf()) expected.insert(expected.begin(), folder);
     if (on_iptables()) {
-      CHECK(removed->size() == expected.size() + 14);  // two tables and five sets, twice
+      CHECK(removed->size() == expected.size() + 16);  // two tables and six sets, twice
     } else {
       expected.push_back("nftables table ip " + our_table());
       expected.push_back("nftables table ip6 " + our_table());
