@@ -55,7 +55,7 @@ Result<std::size_t> DriverHandover::Remains::remove() {
 }
 
 /// IPVS's connections need its services, so those stay for as long as one is open. They accept no
-/// new connections, because a removed VIP would lead to the next owner of its backends' addresses.
+/// new connections, because another task may have taken over a removed backend's address.
 Result<std::size_t> DriverHandover::Remains::remove_driver() {
   if (!has_previous_driver) return 0U;
   const ipvs::Layout layout{ipvs::guard_table(table), ipset_helper};

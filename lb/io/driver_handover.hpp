@@ -20,7 +20,7 @@ class DriverHandover {
   bool has_started() const noexcept { return has_started_; }
 
  private:
-  /// What is left to remove. The worker changes a copy.
+  /// The kernel state that still needs removal. The worker changes a copy.
   struct Remains {
     std::string driver;  // the current one
     std::string table;

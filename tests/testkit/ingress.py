@@ -153,7 +153,7 @@ certificates = "{self.directory}/certs"
     def restart_haproxy_without_daemon(self) -> None:
         self.daemon.stop()
         self._haproxy.close()
-        # A signal during a reload ends the master at once, before its workers have closed their ports.
+        # The master can exit before its workers have closed their ports.
         wait_until(lambda: not is_listening(80), "HAProxy's workers exit")
         self.start_haproxy()
 

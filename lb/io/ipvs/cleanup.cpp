@@ -39,7 +39,7 @@ static Result<void> withdraw(const Known& known, bool keeps_tcp) {
   if (changes.empty()) return {};
   auto link = Link::open();
   if (!link) return link.error();
-  // The flows' conntrack entries lead to IPVS, so they would keep datagrams from the new driver.
+  // Flows with a conntrack entry would bypass the new driver.
   if (!flows.empty()) (void)flush_stale_udp(StaleJudge{std::move(flows)});
   return link->commit(changes);
 }

@@ -43,7 +43,7 @@ enum class Errc {
   bpf_not_permitted,  // CAP_BPF is missing, or the BPF file system is not ours to write
   range_taken,        // hosts that this node has to reach have addresses in a Vip range
   ipvs_settings,      // net.ipv4.vs.* is not as it has to be, and not ours to write
-  no_iptables,        // ipset or iptables cannot do what has to be around IPVS: see the detail
+  no_iptables,        // ipset or iptables cannot create the IPVS guard; see OpenError::detail
   no_ipset_helper,    // muster-ipset, which changes those, cannot be reached
 };
 const boost::system::error_category& error_category() noexcept;

@@ -21,7 +21,7 @@ struct Timeout {
   const char* sysctl;
 };
 
-/// Omits the states that only a SYN or a reset leads to, because the rules accept those anyway.
+/// Omits the states that follow only a SYN or a reset, because the rules always accept those.
 constexpr std::array<Timeout, 10> kTimeouts{{
     {IPPROTO_TCP, CTA_TIMEOUT_TCP_SYN_RECV, "tcp_timeout_syn_recv"},
     {IPPROTO_TCP, CTA_TIMEOUT_TCP_ESTABLISHED, "tcp_timeout_established"},
