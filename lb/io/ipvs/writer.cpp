@@ -316,7 +316,7 @@ Result<void> IpvsWriter::balance(const Wish& wish, bool reset) {
 Result<void> IpvsWriter::apply(const Transaction& transaction) {
   if (!transaction.reset && transaction.commands.empty()) return {};
   if (transaction.reset) {
-    // The adopted state is empty if the table has another schema.
+    // The adopted state is unreliable if the table has another schema.
     auto now = ipvs::read_kernel(shared_->layout, shared_->guard.get());
     if (!now) return now.error();
     known_ = std::move(*now);
