@@ -11,6 +11,7 @@ import tempfile
 import time
 
 import verdict
+from consul import dns_comparison as dns_consul
 from resolver import cache_comparison as dns_resolver
 
 SERVER_CPU = 0
@@ -26,7 +27,7 @@ QUERY_KINDS = {"a": "A, 4 addresses", "srv": "SRV, 4 targets", "nxdomain": "NXDO
 UDP_ROWS = {kind: [f"dns.{kind}", f"dns.{kind}-nsd", f"dns.{kind}-echo"] for kind in QUERY_KINDS}
 ANSWER_ROWS = [*(row for rows in UDP_ROWS.values() for row in rows), "dns.tcp"]
 ROWS = [*ANSWER_ROWS, "dns.forward", "dns.forward-cached", "dns.memory", "dns.update", "dns.storm"]
-ROWS += dns_resolver.ROWS
+ROWS += dns_resolver.ROWS + dns_consul.ROWS
 Row = None  # bench/run's
 
 
@@ -335,4 +336,5 @@ def run(bench):
         if area.wants("dns.forward", "dns.forward-cached"):
             forwarding(area)
         updates(area)
+        area.rows += dns_consul.run(area, Row, order(APPS), SERVER_CPU)
         return [row for row in area.rows + dns_resolver.run(bench, Row) if bench.only in row.id]

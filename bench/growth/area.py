@@ -3,6 +3,7 @@
 Two daemons follow clusters of 1,000 and 10,000 VIPs, with ten tasks per VIP, and perform each operation in turn. An operation's
 excess growth is the ratio of their CPU times, divided by the ratio of their output sizes. All results are printed.
 No app fails on these nodes. The status assesses each failing app, and outage.py measures that case. bursts.py measures bursts of task events.
+seeds.py draws other shapes of cluster from a seed and sends parallel requests, and fixed_shapes.py has the shapes that were once slow.
 
 `--only 'growth:trace|records'` measures the operations that match a regular expression, and `--only growth.routes:records` does so
 within one group. Such a run does not replace the group's saved result.
@@ -15,8 +16,8 @@ import statistics
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from growth import bursts, operations, outage, small_operations
-from growth.node import CHANGES_PER_SECOND, EDGE, Node, running_haproxy, running_node
+from growth import bursts, fixed_shapes, operations, outage, seeds, small_operations
+from growth.node import ALL_FEATURES, CHANGES_PER_SECOND, Node, running_haproxy, running_node
 from growth.operations import EXEMPT, Cost
 from testkit import wait_until
 
@@ -24,13 +25,6 @@ Row: Any = None  # set by bench/run
 MAX_EXCESS = 2  # allows for deeper trees and more cache misses; a pass over the whole cluster approaches 10
 REPEATS = 3  # of a request in each round
 CHEAP_SECONDS, CHEAP_REPEATS_FACTOR = 0.02, 5
-ALL_FEATURES = """[gossip]
-insecure = true
-[network.dcos]
-subnet = "9.0.0.0/8"
-[policy]
-mode = "enforce"
-""" + EDGE
 
 
 @contextlib.contextmanager
@@ -75,7 +69,8 @@ def changes(bench: Any, node: Node) -> dict[str, Cost]:
 
 
 GROUPS = {"growth.routes": routes, "growth.commands": commands, "growth.changes": changes}
-ROWS = [*GROUPS, *(exemption.row for exemption in EXEMPT.values()), *small_operations.COMPARISONS, *outage.OUTAGES, *bursts.ROWS]
+ROWS = [*GROUPS, *(exemption.row for exemption in EXEMPT.values()), *small_operations.COMPARISONS, *outage.OUTAGES, *bursts.ROWS,
+        *fixed_shapes.ROWS, *seeds.ROWS]
 
 
 def excess_growth(small: Cost, large: Cost) -> float:
@@ -124,5 +119,5 @@ def run(bench: Any) -> list[Any]:
             nodes = [stack.enter_context(node_with_all_features(bench, size)) for size in (vips, 10 * vips)]
             rows += [row for name in groups for row in measure_group(bench, name, nodes)]
     rows += [outage.measure(bench, Row, name) for name in outage.OUTAGES if bench.only in name]
-    rows += bursts.measure(bench, Row)
+    rows += bursts.measure(bench, Row) + fixed_shapes.measure(bench, Row) + seeds.measure(bench, Row)
     return rows + [small_operations.compare(bench, Row, name) for name in small_operations.COMPARISONS if bench.only in name]

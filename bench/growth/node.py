@@ -7,7 +7,7 @@ import re
 import socket
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from edge.haproxy import Proxy
@@ -17,6 +17,7 @@ from testkit.mesos_stream import StreamingMaster, task, value
 from testkit.namespaces import ip
 from testkit.web import fetch
 
+MASTER = ("127.0.0.1", 5050)
 BACKENDS = 10
 ROUTE_INTERVAL = 10  # every tenth app has an ingress route
 USED_VIPS = 50  # the first apps, whose backends accept connections
@@ -31,6 +32,13 @@ sockets = "DIRECTORY"
 certificates = "DIRECTORY/certificates"
 additions = "DIRECTORY/edge.d"
 """
+ALL_FEATURES = """[gossip]
+insecure = true
+[network.dcos]
+subnet = "9.0.0.0/8"
+[policy]
+mode = "enforce"
+""" + EDGE
 
 Json = dict[str, Any]
 
@@ -60,13 +68,11 @@ def update_event(known: Json, state: str, **fields: object) -> Json:
     return {"type": "TASK_UPDATED", "task_updated": {"framework_id": value(mesos.FRAMEWORK_ID), "status": status, "state": state}}
 
 
-class Node:
+class BaseNode:
     """Requests and commands work only inside `namespace.entered()`."""
 
-    def __init__(self, daemon: Daemon, master: StreamingMaster, namespace: netns.Namespace, vips: int, backends: int) -> None:
-        self.daemon, self.master, self.namespace, self.vips = daemon, master, namespace, vips
-        self.tasks = vips * backends
-        self.next_task = self.tasks
+    def __init__(self, daemon: Daemon, master: StreamingMaster, namespace: netns.Namespace) -> None:
+        self.daemon, self.master, self.namespace = daemon, master, namespace
         self.haproxy: Proxy | None = None  # see running_haproxy()
 
     def lb_status(self) -> Json:
@@ -76,16 +82,8 @@ class Node:
         wait_until(lambda: self.lb_status().get("backends") == count, f"the kernel has {count} backends", timeout=START_SECONDS,
                    detail=lambda: (self.daemon.directory / "log").read_text()[-2000:])
 
-    def new_task(self, app: int, protocol: str = "tcp") -> Json:
-        """Returns a task of this app that the master has not announced yet."""
-        self.next_task += 1 + (app - self.next_task - 1) % self.vips
-        return app_task(self.next_task, self.vips, protocol)
-
-    def vip_address(self, app: int) -> str:
-        return str(json.loads(self.daemon.get(f"/v1/vips?vip=app{app}.marathon", 60))[0]["address"].partition(":")[0])
-
-    def used_addresses(self) -> list[tuple[str, int]]:
-        return [(self.vip_address(app), 80) for app in range(min(USED_VIPS, self.vips))]
+    def vip_address(self, app: str) -> str:
+        return str(json.loads(self.daemon.get(f"/v1/vips?vip={app}.marathon", 60))[0]["address"].partition(":")[0])
 
     def is_running(self) -> bool:
         """Returns true if a thread runs or waits for a CPU."""
@@ -109,6 +107,26 @@ class Node:
         self.wait_until_idle()
         return self.daemon.cpu_seconds() - before
 
+    def control_thread_seconds(self) -> float:
+        return int(pathlib.Path(f"/proc/{self.daemon.process.pid}/schedstat").read_text().split()[0]) / 1e9
+
+
+class Node(BaseNode):
+    """A node whose apps all have one VIP and the same number of tasks."""
+
+    def __init__(self, base: BaseNode, vips: int, backends: int) -> None:
+        super().__init__(base.daemon, base.master, base.namespace)
+        self.vips, self.tasks = vips, vips * backends
+        self.next_task = self.tasks
+
+    def new_task(self, app: int, protocol: str = "tcp") -> Json:
+        """Returns a task of this app that the master has not announced yet."""
+        self.next_task += 1 + (app - self.next_task - 1) % self.vips
+        return app_task(self.next_task, self.vips, protocol)
+
+    def used_addresses(self) -> list[tuple[str, int]]:
+        return [(self.vip_address(f"app{app}"), 80) for app in range(min(USED_VIPS, self.vips))]
+
     def change_seconds(self, changes: list[list[Json]]) -> list[float]:
         """Publishes the events of each change at a fixed rate, and returns the CPU time from each change to the next.
 
@@ -126,11 +144,11 @@ class Node:
 
 
 @contextlib.contextmanager
-def running_node(bench: Any, vips: int, backends: int = BACKENDS, protocol: str = "tcp", sections: str = "", dns: str = "",
-                 make_task: Callable[[int, int, str], Json] = app_task) -> Iterator[Node]:
-    """`sections` are added to the configuration, with DIRECTORY replaced by a temporary directory. `dns` has more keys for [dns]."""
-    tasks = [make_task(number, vips, protocol) for number in range(vips * backends)]
-    ports = {one["discovery"]["ports"]["ports"][0]["number"] for number, one in enumerate(tasks) if number % vips < USED_VIPS}
+def starting_node(bench: Any, start_master: Callable[[], StreamingMaster], ports: Iterable[int], sections: str, dns: str = "") -> Iterator[BaseNode]:
+    """Does not wait for the daemon. All addresses in 10.77.0.0/16 accept connections on `ports`.
+
+    `sections` are added to the configuration, with DIRECTORY replaced by a temporary directory. `dns` has more keys for [dns].
+    """
     with contextlib.ExitStack() as stack:
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="muster-growth."))
         with Namespace():
@@ -141,21 +159,32 @@ def running_node(bench: Any, vips: int, backends: int = BACKENDS, protocol: str 
             handle = stack.enter_context(open(netns.CURRENT_PATH))
             for port in ports:
                 stack.enter_context(socket.create_server(("", port), backlog=4096))
-            master = stack.enter_context(contextlib.closing(StreamingMaster(("127.0.0.1", 5050), tasks)))
-            del tasks
-            config = f'[control]\nsocket = ""\n{sections}'.replace("DIRECTORY", directory)
+            master = stack.enter_context(contextlib.closing(start_master()))
+            config = f'[control]\nsocket = "DIRECTORY/control.sock"\n{sections}'.replace("DIRECTORY", directory)
             daemon = Daemon(bench.build_dir / "muster", directory, config, dns=dns)
             stack.callback(daemon.end)
-            node = Node(daemon, master, netns.Namespace(f"/proc/self/fd/{handle.fileno()}"), vips, backends)
+        yield BaseNode(daemon, master, netns.Namespace(f"/proc/self/fd/{handle.fileno()}"))
+
+
+@contextlib.contextmanager
+def running_node(bench: Any, vips: int, backends: int = BACKENDS, protocol: str = "tcp", sections: str = "", dns: str = "",
+                 make_task: Callable[[int, int, str], Json] = app_task) -> Iterator[Node]:
+    """See starting_node() for `sections` and `dns`."""
+    tasks = [make_task(number, vips, protocol) for number in range(vips * backends)]
+    ports = {one["discovery"]["ports"]["ports"][0]["number"] for number, one in enumerate(tasks) if number % vips < USED_VIPS}
+    with starting_node(bench, lambda: StreamingMaster(MASTER, tasks), ports, sections, dns) as base:
+        tasks.clear()
+        node = Node(base, vips, backends)
+        with node.namespace.entered():
             if NO_LB in sections:
-                daemon.until(READY, START_SECONDS)
+                node.daemon.until(READY, START_SECONDS)
             else:
                 node.wait_for_backends(node.tasks)
         yield node
 
 
 @contextlib.contextmanager
-def running_haproxy(node: Node) -> Iterator[None]:
+def running_haproxy(node: BaseNode) -> Iterator[None]:
     """The node's configuration must contain EDGE."""
     edge = node.daemon.directory / "edge"
     wait_until((edge / "haproxy.cfg").exists, "the daemon has written HAProxy's configuration")

@@ -77,10 +77,16 @@ EXEMPT = {
 }
 
 
+def documented_routes() -> dict[str, Json]:
+    """Returns the daemon's routes by path. Routes that name other servers belong to HAProxy."""
+    routes = yaml.safe_load((SOURCE / "docs/openapi.yaml").read_text())["paths"]
+    return {path: route["get"] for path, route in routes.items() if "servers" not in route}
+
+
 def route_urls() -> Iterator[tuple[str, int]]:
-    """Yields each URL with its expected status. Routes that name other servers belong to HAProxy."""
-    for path, route in yaml.safe_load((SOURCE / "docs/openapi.yaml").read_text())["paths"].items():
-        for query in [] if "servers" in route else ROUTE_URLS.get(path, [""]):
+    """Yields each URL with its expected status."""
+    for path in documented_routes():
+        for query in ROUTE_URLS.get(path, [""]):
             yield path.format(**PATH_PARAMETERS) + query, EXPECTED_STATUS.get(path, 200)
 
 

@@ -9,7 +9,6 @@ import http.client
 import itertools
 import json
 import os
-import pathlib
 import socket
 import time
 import urllib.error
@@ -25,10 +24,6 @@ CONNECTIONS_PER_SECOND = 120
 OUTAGE_SECONDS = 60  # the daemon reports some failures only after 30 s
 REQUEST_GAP_SECONDS = 0.002
 POLL_GAP_SECONDS = 0.4
-
-
-def control_thread_seconds(node: Node) -> float:
-    return int(pathlib.Path(f"/proc/{node.daemon.process.pid}/schedstat").read_text().split()[0]) / 1e9
 
 
 @contextlib.contextmanager
@@ -59,9 +54,9 @@ def pauses(node: Node, addresses: list[str], seconds: float) -> Iterator[float]:
                     client.connect_ex((next(targets), 80))
                 connections += 1
             api.request("GET", "/healthz")
-            before = control_thread_seconds(node)
+            before = node.control_thread_seconds()
             api.getresponse().read()
-            yield control_thread_seconds(node) - before
+            yield node.control_thread_seconds() - before
             time.sleep(REQUEST_GAP_SECONDS)
 
 
@@ -72,13 +67,13 @@ def poll(node: Node, app: int, seconds: float) -> dict[str, float]:
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
         for path in costs:
-            before = control_thread_seconds(node)
+            before = node.control_thread_seconds()
             try:
                 node.daemon.get(path, 600)
             except urllib.error.HTTPError as error:
                 if error.code != 404 or "/app?" not in path:  # without Marathon, an app without tasks is unknown too
                     raise
-            costs[path] = max(costs[path], control_thread_seconds(node) - before)
+            costs[path] = max(costs[path], node.control_thread_seconds() - before)
             time.sleep(POLL_GAP_SECONDS)
     return costs
 
@@ -87,7 +82,7 @@ def measure(bench: Any, row: Any, name: str) -> Any:
     apps = bench.size(5_000, 200)
     failing = range(apps - apps // 10, apps)  # nothing listens on the ports of these apps
     with running_node(bench, apps, backends=1) as node, node.namespace.entered():
-        addresses = [node.vip_address(app) for app in failing]
+        addresses = [node.vip_address(f"app{app}") for app in failing]
         if name == "growth.outage.tasks":
             for app in failing:
                 node.master.publish(update_event(app_task(app, apps), "TASK_FAILED"))
