@@ -17,8 +17,10 @@ from testkit.mesos_stream import task, value
 
 APP = "probe"
 PORTS = [19_000, 19_001, 19_002]
-POLL_SECONDS = 0.003
-GAP_SECONDS = 0.01  # between two changes; a stall that begins in a gap is measured as shorter by at most this time
+POLL_SECONDS = 0.005
+# The next change follows once the control thread has worked this long, so a stall is measured as shorter by about this time at most.
+GAP_CPU_SECONDS = 0.01
+MAX_GAP_SECONDS = 0.5
 RESET_ON_CLOSE = struct.pack("ii", 1, 0)  # leaves no connection in TIME_WAIT
 
 
@@ -83,11 +85,19 @@ class ChangeProbe:
                 return self._node.control_thread_seconds() - before
         raise RuntimeError("the daemon has not applied a backend change")
 
+    def _wait_for_work(self, is_finished: Callable[[], bool]) -> bool:
+        """Returns false if the measurement has finished."""
+        cpu_deadline, deadline = self._node.control_thread_seconds() + GAP_CPU_SECONDS, time.monotonic() + MAX_GAP_SECONDS
+        while not is_finished():
+            if self._node.control_thread_seconds() > cpu_deadline or time.monotonic() > deadline:
+                return True
+            time.sleep(POLL_SECONDS)
+        return False
+
     def delays(self, is_finished: Callable[[], bool]) -> list[float]:
         """Changes the backend at least once, and then until `is_finished`. Returns the seconds of each change."""
         with realtime_priority(0, self._stream_thread):
             delays = [self._change_delay()]
-            while not is_finished():
-                time.sleep(GAP_SECONDS)
+            while self._wait_for_work(is_finished):
                 delays.append(self._change_delay())
         return delays

@@ -89,6 +89,11 @@ def run_once(bench: Any, node: ShapedNode, operation: str) -> Outcome:
     return outcome
 
 
+def stop_clients(process: subprocess.Popen[bytes]) -> None:
+    if process.poll() is None:
+        os.killpg(process.pid, signal.SIGKILL)
+
+
 @contextlib.contextmanager
 def parallel_clients(bench: Any, node: ShapedNode, operation: str, clients: int, repeats: int = 1) -> Iterator[subprocess.Popen[bytes]]:
     """Yields a process that exits after the last client. Clients that still run on exit are killed. `repeats` applies to requests."""
@@ -101,9 +106,8 @@ def parallel_clients(bench: Any, node: ShapedNode, operation: str, clients: int,
     try:
         yield process
     finally:
-        if process.poll() is None:
-            os.killpg(process.pid, signal.SIGKILL)
-            process.wait()
+        stop_clients(process)
+        process.wait()
 
 
 @contextlib.contextmanager
@@ -117,6 +121,12 @@ def run_burst(bench: Any, node: ShapedNode, probe: ChangeProbe, operation: str, 
     """The remaining clients leave after `max_seconds`, or once the daemon has used `max_cpu_seconds`."""
     resting, before, deadline = node.reset_peak_memory(), node.daemon.cpu_seconds(), time.monotonic() + max_seconds
     with parallel_clients(bench, node, operation, clients) as process:
-        delays = probe.delays(lambda: process.poll() is not None or node.daemon.cpu_seconds() - before > max_cpu_seconds or time.monotonic() > deadline)
+        def is_finished() -> bool:
+            """The probe continues until the daemon has handled the requests of the clients that left."""
+            if node.daemon.cpu_seconds() - before > max_cpu_seconds or time.monotonic() > deadline:
+                stop_clients(process)
+            return process.poll() is not None and not node.is_running()
+
+        delays = probe.delays(is_finished)
     node.wait_until_idle()
     return Burst(max(delays), resting, node.peak_megabytes(), node.daemon.cpu_seconds() - before)

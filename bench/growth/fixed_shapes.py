@@ -26,6 +26,10 @@ TOP_INTERVAL_SECONDS, TOP_REFRESHES = 2, 2  # the default interval
 CHANGES_PER_SAMPLE = 8
 
 
+class OperationFailed(RuntimeError):
+    pass
+
+
 class Nodes:
     """Starts a node for each shape when it is first needed."""
 
@@ -48,7 +52,7 @@ class Nodes:
     def run(self, node: ShapedNode, operation: str) -> clients.Outcome:
         outcome = clients.run_once(self.bench, node, in_cluster(operation, node))
         if outcome.error and "unknown" not in operation:
-            raise RuntimeError(f"{operation} failed with {outcome.error}")
+            raise OperationFailed(f"{operation} failed with {outcome.error}")
         return outcome
 
     def milliseconds(self, node: ShapedNode, operation: str) -> float:
@@ -125,7 +129,7 @@ def behind_lists(path: str) -> Case:
             status, body = clients.get(connection, in_cluster(path, node))
             waited = node.daemon.cpu_seconds() - before
         if status != 200:
-            raise RuntimeError(f"{path} returned {status}: {body[:200]!r}")
+            raise OperationFailed(f"{path} returned {status}: {body[:200]!r}")
         return waited * 1000, one_list
 
     return Case(f"wait for `{path}` while {LOOPING_CLIENTS} clients fetch `/v1/axfr`", "One list", 0.2, sample)
@@ -207,6 +211,16 @@ def make_row(row: Any, name: str, description: str, baseline: str, target: float
                statistics.median(ratios), target, baseline=baseline, samples=ratios)
 
 
+def measure_case(nodes: Nodes, row: Any, name: str, case: Case) -> Any:
+    began = time.monotonic()
+    try:
+        result = make_row(row, name, case.description, case.baseline, case.target, case.unit, [case.sample(nodes) for _ in range(nodes.bench.rounds)])
+    except OperationFailed as error:  # a command gives up on a daemon that stalls
+        result = row(name, case.description, "failed", "-", 0, failure=str(error))
+    nodes.bench.note(f"{name}: {result.failure or f'{result.muster}, ratio {result.ratio:.3g}'} (measured in {time.monotonic() - began:.0f} s)")
+    return result
+
+
 def measure(bench: Any, row: Any) -> list[Any]:
     rows = []
     with contextlib.ExitStack() as stack:
@@ -217,9 +231,6 @@ def measure(bench: Any, row: Any) -> list[Any]:
                      for (name, (what, unit)), samples in zip(BURST_CASES.items(), zip(*bursts))]
         for name, case in CASES.items():
             if bench.only in name:
-                began = time.monotonic()
-                samples = [case.sample(nodes) for _ in range(bench.rounds)]
-                rows.append(make_row(row, name, case.description, case.baseline, case.target, case.unit, samples))
-                bench.note(f"{name}: {rows[-1].muster}, ratio {rows[-1].ratio:.3g} (measured in {time.monotonic() - began:.0f} s)")
+                rows.append(measure_case(nodes, row, name, case))
     watchers_of.cache_clear()
     return rows

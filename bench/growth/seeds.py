@@ -27,6 +27,7 @@ MAX_WAITING_SECONDS = 1.5  # ends a burst that mostly waits for the daemon's rat
 MIN_SAMPLES, MAX_SAMPLES, SAMPLING_SECONDS = 3, 10, 0.4  # a lookup gets more samples while it misses its target, and fewer if it is slow
 IDLE_SECONDS = 0.5
 MAX_LOOKUP_OUTPUT_GROWTH = 2
+FAILED = 1_000  # the result of a lookup that fails
 PRINTED_RESULTS = 8  # per target, in addition to all misses
 
 
@@ -97,7 +98,7 @@ def compare_lookup(bench: Any, operation: str, small: ShapedNode, large: ShapedN
     for taken in range(1, bench.size(MAX_SAMPLES, 1) + 1):
         in_small, in_large = outcomes = [clients.run_once(bench, node, line) for node, line in lines]
         if (error := in_small.error or in_large.error) and not MAY_FAIL.search(operation):
-            raise RuntimeError(f"{operation} failed with {error}")
+            return Result(FAILED, operation, f"failed with {error}")
         if in_large.output_bytes > MAX_LOOKUP_OUTPUT_GROWTH * in_small.output_bytes:
             return None
         lowest = [min(seconds, outcome.daemon_seconds) for seconds, outcome in zip(lowest, outcomes)]

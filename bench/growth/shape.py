@@ -122,7 +122,8 @@ class Cluster:
                     "statuses": [mesos.status(agent_address(task.agent), **ids, timestamp=1.7e9)],
                     "labels": {"labels": mesos.labels(self._labels(task.app))},
                     "discovery": {"visibility": "FRAMEWORK", "name": name, "ports": {"ports": ports}}}
-        if self.shape.policy:
+        # The containers do not exist. The daemon would look for those of its own node, and commands would wait for the queried app's.
+        if self.shape.policy and task.agent != 0 and task.app != QUERIED_APP:
             self._attach_to_overlay(document, task)
         return document
 

@@ -6,6 +6,8 @@ import pathlib
 import queue
 import re
 import resource
+import selectors
+import socket
 import threading
 import time
 from collections.abc import Iterator
@@ -13,14 +15,14 @@ from typing import Any
 
 from growth import change_probe
 from growth.node import ALL_FEATURES, MASTER, START_SECONDS, BaseNode, running_haproxy, starting_node
-from growth.shape import CONTAINER_NETWORK, QUERIED_APP, Cluster, Shape, Task
-from testkit import mesos, wait_until
+from growth.shape import QUERIED_APP, Cluster, Shape, Task
+from testkit import mesos, netns, wait_until
 from testkit.mesos_stream import StreamingMaster
-from testkit.namespaces import ip
 from testkit.web import Handler, Server
 
 MARATHON = ("127.0.0.1", 8080)
 MARATHON_HEARTBEAT_SECONDS = 10
+ACCEPT_SECONDS = 0.1
 QUIET_SECONDS, QUIET_SHARE = 0.5, 0.1  # the start has ended once the daemon uses less of a core for this long
 MEMORY_CHECK_SECONDS, MEMORY_TOLERANCE = 0.4, 1.1
 
@@ -70,6 +72,31 @@ class StubMarathon(Server):
                     self.wfile.write(b"\r\n")
 
         super().__init__(MARATHON, MarathonHandler)
+
+
+@contextlib.contextmanager
+def accepting_connections(ports: range) -> Iterator[None]:
+    """Closes each connection. The daemon would report a local task that does not accept them as frozen."""
+    stopped = threading.Event()
+    with contextlib.ExitStack() as stack:
+        selector = stack.enter_context(selectors.DefaultSelector())
+        for port in ports:
+            listener = stack.enter_context(socket.create_server(("", port), backlog=4096))
+            listener.setblocking(False)
+            selector.register(listener, selectors.EVENT_READ, listener)
+
+        def accept() -> None:
+            while not stopped.wait(ACCEPT_SECONDS):
+                for key, _ in selector.select(0):
+                    with contextlib.suppress(BlockingIOError):
+                        while True:
+                            key.data.accept()[0].close()
+
+        thread = threading.Thread(target=accept)
+        thread.start()
+        stack.callback(thread.join)
+        stack.callback(stopped.set)
+        yield
 
 
 class ShapedNode(BaseNode):
@@ -128,12 +155,13 @@ def running_cluster(bench: Any, shape: Shape, all_features: bool = False) -> Ite
         sections += ALL_FEATURES if shape.policy else ALL_FEATURES.replace('"enforce"', '"off"')
     with contextlib.ExitStack() as stack:
         def start_stubs() -> ClusterMaster:
-            ip(f"route add local {CONTAINER_NETWORK} dev lo")  # the containers accept connections, like the agents
+            netns.Namespace().sysctl("net.ipv4.ip_forward", 1)
+            stack.enter_context(accepting_connections(cluster.host_ports))
             if shape.marathon:
                 stack.enter_context(StubMarathon(cluster.marathon_apps()))
             return ClusterMaster(cluster)
 
-        node = ShapedNode(stack.enter_context(starting_node(bench, start_stubs, cluster.host_ports, sections)), cluster)
+        node = ShapedNode(stack.enter_context(starting_node(bench, start_stubs, [], sections)), cluster)
         with node.namespace.entered():
             node.wait_until_started()
             if all_features:
