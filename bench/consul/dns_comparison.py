@@ -15,7 +15,7 @@ QUERIES = {"dns.a-consul": ("A, 4 addresses", "app{}.marathon.mesos A", "app{}.s
 ROWS = list(QUERIES)
 INSTANCES = 4
 TARGET = 0.5
-TURNS = 5  # per round
+TURNS = 2  # per round; a turn must outlast one of Consul's garbage collections
 
 
 class DnsPeer:
@@ -40,11 +40,12 @@ def run(area: Any, row: Any, apps: list[int], cpu: int) -> list[Any]:
         for name in selected:
             description, *queries = QUERIES[name]
             loads = [(peer, area.queries(f"{name}.{peer.port}", map(query.format, apps))) for peer, query in zip((muster, DnsPeer(consul)), queries)]
-            turns = [[area.load(peer, "udp", file, bench.size(bench.seconds / TURNS, 0.1)) for peer, file in loads]
+            turns = [[area.load(peer, "udp", file, bench.size(bench.seconds, 0.5)) for peer, file in loads]
                      for _ in range(1 + bench.size(bench.rounds * TURNS, 1))][1:]  # the first turn warms up
             if any(figures["nxdomain"] for turn in turns for figures in turn):
                 raise RuntimeError(f"{name}: a server does not know the apps")
-            own, other = ([figures["cpu"] for figures in taken] for taken in zip(*turns))
+            # The queries that are pending at the end of a turn count as answered, because Consul may have worked on them.
+            own, other = ([figures["cpu"] * figures["answered"] / figures["sent"] for figures in taken] for taken in zip(*turns))
             ratios = verdict.ratios(own, other)
             rows.append(row(name, f"{description}, CPU per query", f"{statistics.median(own):.2f} us", f"{statistics.median(other):.2f} us",
                             statistics.median(ratios), TARGET, baseline=consul.name, samples=ratios))

@@ -49,9 +49,10 @@ def command_words(bench: Any, node: ShapedNode, line: str) -> list[str]:
 
 
 def connect(node: ShapedNode, address: str = ADDRESS) -> http.client.HTTPConnection:
+    """Sends a first request, because the daemon closes an unused connection after a few seconds."""
     connection = http.client.HTTPConnection(address, timeout=TIMEOUT_SECONDS)
     with node.namespace.entered():
-        connection.connect()
+        get(connection, "/healthz")
     return connection
 
 
@@ -64,6 +65,7 @@ def get(connection: http.client.HTTPConnection, path: str) -> tuple[int, bytes]:
 def run_request(node: ShapedNode, path: str) -> Outcome:
     """The cost excludes the connection."""
     responses = []
+    node.wait_until_idle()
     with contextlib.closing(connect(node)) as connection:
         seconds = node.cpu_seconds(lambda: responses.append(get(connection, path)))
     status, body = responses[0]
