@@ -11,8 +11,9 @@ namespace {
 
 constexpr std::size_t kBeginning = 3;  // letters that say which word is meant, if it begins so
 
-// Insertions, deletions, replacements (Levenshtein 1966) that make `b` of `a`.
-std::size_t distance(std::string_view a, std::string_view b) {
+// Insertions, deletions, replacements (Levenshtein 1966) that make `b` of `a`, but at most `limit`.
+std::size_t distance(std::string_view a, std::string_view b, std::size_t limit) {
+  if (std::max(a.size(), b.size()) - std::min(a.size(), b.size()) >= limit) return limit;
   std::vector<std::size_t> row(b.size() + 1);
   std::iota(row.begin(), row.end(), std::size_t{0});
   for (std::size_t i = 0; i < a.size(); ++i) {
@@ -22,8 +23,9 @@ std::size_t distance(std::string_view a, std::string_view b) {
       diagonal = row[j + 1];
       row[j + 1] = std::min({replaced, row[j] + 1, diagonal + 1});
     }
+    if (std::ranges::min(row) >= limit) return limit;
   }
-  return row.back();
+  return std::min(row.back(), limit);
 }
 
 }  // namespace
@@ -34,8 +36,10 @@ std::optional<std::string> nearest(std::string_view word, const std::vector<std:
   std::size_t least = std::max<std::size_t>(2, word.size() / 3) + 1;
   for (const std::string& candidate : known) {
     const bool begun = word.size() >= kBeginning && candidate.starts_with(lower);
-    const std::size_t apart =
-        std::min(distance(word, candidate), begun ? std::size_t{2} : distance(lower, candidate));
+    std::size_t apart = distance(word, candidate, least);
+    if (begun || lower != word) {
+      apart = std::min(apart, begun ? std::size_t{2} : distance(lower, candidate, least));
+    }
     if (apart < least) {
       least = apart;
       best = candidate;
