@@ -152,7 +152,7 @@ void Checks::put_task(Entry& entry, const TaskId& id, std::optional<CheckedTask>
   if (!task) {
     if (known != tasks.end()) tasks.erase(known);
   } else if (known != tasks.end()) {
-    known->second = std::move(*task);
+    known->second = *task;
   } else {
     if (tasks.size() >= kMaxTasks) {
       return report_problem(
@@ -161,7 +161,14 @@ void Checks::put_task(Entry& entry, const TaskId& id, std::optional<CheckedTask>
               " tasks have Marathon health checks; the remaining tasks receive traffic "
               "regardless of their results");
     }
-    tasks.emplace(id, std::move(*task));
+    tasks.emplace(id, *task);
+  }
+  if (before != Health::unchecked) --entry.second.checked_tasks;
+  if (after != Health::unchecked) ++entry.second.checked_tasks;
+  if (task && (excludes_task(after) || !task->cause.empty())) {
+    entry.second.impaired.insert_or_assign(id, std::move(*task));
+  } else {
+    entry.second.impaired.erase(id);
   }
   needs_saving_ = needs_saving_ || excludes_task(before) || excludes_task(after);
   if (before != after) add_change(entry, id, changes);
@@ -247,7 +254,7 @@ std::optional<std::vector<std::byte>> Checks::take_saved() {
   if (!std::exchange(needs_saving_, false)) return std::nullopt;
   std::vector<RecordWrite> writes;
   for (const Entry& entry : marathons_) {
-    for (const auto& [id, task] : entry.second.tasks) {
+    for (const auto& [id, task] : entry.second.impaired) {
       if (!entry.second.results_valid || !excludes_task(task.health)) continue;
       RecordWrite write = read(entry, checked_key(id));
       if (write.value) writes.push_back(std::move(write));

@@ -56,6 +56,9 @@ class Checks {
     WatcherRecord watcher;
     /// Health::unchecked marks an exempt task, which receives traffic without a result.
     std::map<TaskId, CheckedTask> tasks;
+    /// Copies of the `tasks` that are pending or unhealthy, or have a cause. These are usually few.
+    std::map<TaskId, CheckedTask> impaired;
+    std::size_t checked_tasks = 0;  // the `tasks` that are not exempt
     std::map<std::string, MarathonApp> apps;
     std::map<std::string, MarathonAppStatus, std::less<>> app_statuses;  // by task_prefix()
     /// The task_prefix() of the apps that this node saw being deleted. An app that is merely absent

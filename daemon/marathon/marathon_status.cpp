@@ -51,11 +51,9 @@ api::MarathonStatus marathon_status(const MarathonStatus& status, const cluster:
   for (const auto& [id, marathon] : checks.marathons()) {
     if (!marathon.results_valid) continue;
     const auto framework = view.frameworks().get(id);
-    const auto unhealthy = std::ranges::count_if(marathon.tasks, [](const auto& task) {
+    const auto unhealthy = std::ranges::count_if(marathon.impaired, [](const auto& task) {
       return marathon::failure_cause(task.second).has_value();
     });
-    const auto checked = std::ranges::count_if(
-        marathon.tasks, [](const auto& task) { return task.second.health != Health::unchecked; });
     const std::string polling_reason =
         marathon.has_status() ? marathon.connection.connection.polling_reason : std::string{};
     marathons.push_back(
@@ -63,7 +61,7 @@ api::MarathonStatus marathon_status(const MarathonStatus& status, const cluster:
          .framework = framework == nullptr ? "" : framework->name,
          .asked_by = watcher_name(marathon, members),
          .apps = marathon.has_app_list ? marathon.apps.size() : marathon.app_statuses.size(),
-         .checked_tasks = static_cast<std::size_t>(checked),
+         .checked_tasks = marathon.checked_tasks,
          .unhealthy_tasks = static_cast<std::size_t>(unhealthy),
          .polling_reason = polling_reason});
   }

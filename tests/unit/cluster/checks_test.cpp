@@ -1,10 +1,15 @@
 #include "cluster/core/checks.hpp"
 
 #include <algorithm>
+#include <array>
+#include <map>
 #include <string>
 #include <vector>
 
 #include <doctest/doctest.h>
+
+#include "base/rng.hpp"
+#include "tests/support/seeds.hpp"
 
 namespace muster::cluster {
 namespace {
@@ -58,7 +63,61 @@ struct Pair {
   Checks::Changes changes;
 };
 
+/// Compares the maintained summaries of the tasks with a scan.
+void check_summaries(const Checks& node) {
+  for (const auto& [framework, marathon] : node.marathons()) {
+    std::map<TaskId, CheckedTask> impaired;
+    std::size_t checked_tasks = 0;
+    for (const auto& [id, task] : marathon.tasks) {
+      checked_tasks += task.health == Health::unchecked ? 0U : 1U;
+      const bool is_excluded = task.health == Health::pending || task.health == Health::unhealthy;
+      if (is_excluded || !task.cause.empty()) impaired.emplace(id, task);
+    }
+    REQUIRE(marathon.checked_tasks == checked_tasks);
+    REQUIRE(marathon.impaired == impaired);
+  }
+}
+
 }  // namespace
+
+TEST_CASE("the impaired and the checked tasks follow updates, replication and a restore") {
+  testing::for_each_seed(10, [](std::uint64_t seed) {
+    MUSTER_SHOW_SEED(seed);
+    Rng rng{seed};
+    Pair nodes;
+    nodes.a.elect(true);
+    const std::array states{Health::unchecked, Health::pending, Health::healthy, Health::unhealthy};
+    for (int step = 0; step < 50; ++step) {
+      MarathonUpdate update =
+          snapshot({checked(std::to_string(rng.below(8)), states.at(rng.below(4)))});
+      update.snapshot = step % 20 == 0;
+      if (rng.below(4) == 0) update.tasks.front().cause = "canceled";
+      if (rng.below(4) == 0) update.tasks_gone = {key(std::to_string(rng.below(8)))};
+      (void)nodes.a.observe(update, kStart);
+      (void)nodes.replicate(nodes.a, nodes.b);
+      check_summaries(nodes.a);
+      check_summaries(nodes.b);
+      if (const auto saved = nodes.b.take_saved()) {
+        Checks restarted;
+        (void)restarted.restore(*saved, kStart);
+        check_summaries(restarted);
+      }
+    }
+  });
+}
+
+TEST_CASE("a task above the limit is neither counted nor impaired") {
+  std::vector<CheckedTask> tasks;
+  for (std::size_t i = 0; i < Checks::kMaxTasks; ++i) {
+    tasks.push_back(checked(std::to_string(i), Health::healthy));
+  }
+  tasks.push_back(checked("excess", Health::unhealthy));
+  Checks node;
+  node.elect(true);
+  (void)node.observe(snapshot(std::move(tasks)), kStart);
+  CHECK(node.marathons().at(kMarathon).checked_tasks == Checks::kMaxTasks);
+  CHECK(node.marathons().at(kMarathon).impaired.empty());
+}
 
 TEST_CASE("the watcher's results apply on all nodes") {
   Pair nodes;
