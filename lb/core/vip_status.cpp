@@ -23,9 +23,11 @@ VipStatus planned_status(const VipTable& table, const Vip& vip) {
   const auto host_endpoints = table.host_endpoints(vip);
   const auto percents = table.canary_percents(vip);
   auto sources = table.entry_sources(vip);
-  auto faults = table.faults(vip);
+  const auto faults = table.faults(vip);
+  status.backends.reserve(service->backends.size());
   for (const auto& [endpoint, weight] : service->backends) {
-    const VipTable::Fault& fault = faults[endpoint];
+    const VipTable::Fault fault =
+        faults.contains(endpoint) ? faults.at(endpoint) : VipTable::Fault{};
     // A failing backend keeps its weight if too many others are ejected.
     const bool is_ejected = weight == 0 && fault.failure && is_ejection(*fault.failure);
     status.backends.push_back({.endpoint = endpoint,
@@ -54,6 +56,17 @@ VipStatus planned_status(const VipTable& table, const Vip& vip) {
   return status;
 }
 
+VipStatus brief_status(const VipTable& table, const Vip& vip) {
+  auto service = table.warmed_up(vip);
+  if (!service) return {.name = {}, .vip = vip, .backends = {}};
+  VipStatus status{.name = std::move(service->name), .vip = vip, .backends = {}};
+  status.backends.reserve(service->backends.size());
+  for (const auto& [endpoint, weight] : service->backends) {
+    status.backends.push_back({.endpoint = endpoint, .weight = weight});
+  }
+  return status;
+}
+
 ReturnMode current_return_mode(const VipStatus& planned,
                                const std::map<Vip, ReturnMode>& installed) {
   const auto found = installed.find(planned.vip);
@@ -74,16 +87,18 @@ void set_shares(VipStatus& status, const Weights& weights) {
   }
 }
 
-void compare_with_kernel(VipStatus& status, std::vector<Endpoint> in_kernel) {
+void compare_with_kernel(VipStatus& status, const std::vector<Endpoint>& in_kernel) {
+  std::vector<bool> is_planned(in_kernel.size());
   for (VipStatus::B& backend : status.backends) {
     const auto found = std::ranges::lower_bound(in_kernel, backend.endpoint);
     const bool is_active = found != in_kernel.end() && *found == backend.endpoint;
-    if (is_active) in_kernel.erase(found);
+    if (is_active) is_planned[static_cast<std::size_t>(found - in_kernel.begin())] = true;
     backend.pending = is_active != (backend.weight > 0);
     if (backend.pending) backend.weight = is_active ? 1 : 0;
   }
-  for (const Endpoint& endpoint : in_kernel) {
-    status.backends.push_back({.endpoint = endpoint, .weight = 1, .pending = true});
+  for (std::size_t i = 0; i < in_kernel.size(); ++i) {
+    if (is_planned[i]) continue;
+    status.backends.push_back({.endpoint = in_kernel[i], .weight = 1, .pending = true});
   }
 }
 

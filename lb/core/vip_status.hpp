@@ -53,13 +53,16 @@ struct VipStatus {
 /// Returns the VIP's status for a kernel that matches the table. It has no connection counts.
 VipStatus planned_status(const VipTable& table, const Vip& vip);
 
+/// Like planned_status(), but sets only the names, and each backend's endpoint and weight.
+VipStatus brief_status(const VipTable& table, const Vip& vip);
+
 /// Returns the mode of a VIP with the option `direct_return`, on a node with `lb.direct_return`.
 /// `installed` has the modes of the ReturnPlan that is in the kernel.
 ReturnMode current_return_mode(const VipStatus& planned,
                                const std::map<Vip, ReturnMode>& installed);
 
 /// Adjusts a planned status to the sorted backends that the kernel sends new connections to.
-void compare_with_kernel(VipStatus& status, std::vector<Endpoint> in_kernel);
+void compare_with_kernel(VipStatus& status, const std::vector<Endpoint>& in_kernel);
 
 /// Sets each backend's share from its part of the weights.
 void set_shares(VipStatus& status, const Weights& weights);
