@@ -1,1 +1,1 @@
-muster_library(api DIRECTORIES . DEPENDS Boost::json)
+muster_library(api DIRECTORIES . DEPENDS muster::base Boost::json)

@@ -50,6 +50,21 @@ BOOST_DESCRIBE_STRUCT(Vip, (),
 /// `/v1/vips`
 using Vips = std::vector<Vip>;
 
+/// A Vip with the numbers of its backends instead of their list.
+struct VipSummary {
+  std::string vip;
+  std::string protocol;
+  std::string address;
+  std::uint64_t connections = 0;
+  std::uint64_t backends = 0;
+  std::uint64_t active_backends = 0;  // those that receive new connections
+};
+BOOST_DESCRIBE_STRUCT(VipSummary, (),
+                      (vip, protocol, address, connections, backends, active_backends))
+
+/// `/v1/vips?summary=true`
+using VipSummaries = std::vector<VipSummary>;
+
 struct TaskPort {
   std::string name;
   std::string protocol;

@@ -1,16 +1,20 @@
 #include "api/json.hpp"
 
+#include <algorithm>
+#include <array>
 #include <map>
 #include <string_view>
 #include <type_traits>
 #include <variant>
 
 #include <boost/describe/members.hpp>
+#include <boost/json/value_stack.hpp>
 
 #include "api/app.hpp"
 #include "api/cluster.hpp"
 #include "api/control.hpp"
 #include "api/edge.hpp"
+#include "api/json_text.hpp"
 #include "api/networks.hpp"
 #include "api/policy.hpp"
 #include "api/queries.hpp"
@@ -36,61 +40,117 @@ constexpr bool kListsAllMembers = requires(T value) {
 };
 
 /// A trailing underscore lets a member stand for a key that is a C++ keyword.
-std::string_view key_of(std::string_view member) {
+constexpr std::string_view key_of(std::string_view member) {
   return member.ends_with('_') ? member.substr(0, member.size() - 1) : member;
 }
 
+/// The values of these keys change constantly, which does not count as a change of a list.
+constexpr std::array<std::string_view, 10> kUnhashedKeys{
+    "connections", "sessions", "open_sessions",       "responses", "connect_errors",
+    "retries",     "serial",   "last_reload_seconds", "more",      "health_reason"};
+
+/// Builds a tree of values from the calls that JsonText turns into text.
+class JsonTree {
+ public:
+  explicit JsonTree(const json::storage_ptr& storage) { stack_.reset(storage); }
+
+  void open(char /*bracket*/) {
+    ++sizes_.back();
+    sizes_.push_back(0);
+  }
+  void close(char bracket) {
+    if (bracket == ']') stack_.push_array(sizes_.back());
+    if (bracket == '}') stack_.push_object(sizes_.back());
+    sizes_.pop_back();
+  }
+  void key(std::string_view name) { stack_.push_key(name); }
+  void text(std::string_view value) { next().push_string(value); }
+  void number(std::int64_t value) { next().push_int64(value); }
+  void number(std::uint64_t value) { next().push_uint64(value); }
+  void number(double value) { next().push_double(value); }
+  void boolean(bool value) { next().push_bool(value); }
+  void null() { next().push_null(); }
+  static void write_unhashed(const auto& write) { write(); }
+  json::value take() { return stack_.release(); }
+
+ private:
+  json::value_stack& next() {
+    ++sizes_.back();
+    return stack_;
+  }
+
+  json::value_stack stack_;
+  std::vector<std::size_t> sizes_{0};  // of the open arrays and objects
+};
+
 /// A class, so that its overloads can call each other regardless of their order.
+template <class Output>
 struct Writer {
-  static void write(json::value& out, bool value) { out = value; }
-  static void write(json::value& out, std::int64_t value) { out = value; }
-  static void write(json::value& out, std::uint64_t value) { out = value; }
-  static void write(json::value& out, double value) { out = value; }
-  static void write(json::value& out, const std::string& value) { out.emplace_string() = value; }
+  void write(bool value) { out.boolean(value); }
+  void write(std::int64_t value) { out.number(value); }
+  void write(std::uint64_t value) { out.number(value); }
+  void write(double value) { out.number(value); }
+  void write(const std::string& value) { out.text(value); }
 
-  static void write(json::value& out, const std::variant<Strings, std::string>& value) {
-    if (const auto* list = std::get_if<Strings>(&value)) return write(out, *list);
-    write(out, std::get<std::string>(value));
+  void write(const std::variant<Strings, std::string>& value) {
+    if (const auto* list = std::get_if<Strings>(&value)) return write(*list);
+    write(std::get<std::string>(value));
   }
 
-  static void write(json::value& out, const std::map<std::string, std::uint64_t>& counts) {
-    json::object& object = out.emplace_object();
-    for (const auto& [key, count] : counts) object[key] = count;
-  }
-
-  template <class T>
-  static void write(json::value& out, const std::optional<T>& value) {
-    if (value) write(out, *value);
+  void write(const std::map<std::string, std::uint64_t>& counts) {
+    out.open('{');
+    for (const auto& [key, count] : counts) write_member(key, count);
+    out.close('}');
   }
 
   template <class T>
-  static void write(json::value& out, const std::vector<T>& items) {
-    json::array& array = out.emplace_array();
-    array.resize(items.size());
-    for (std::size_t i = 0; i < items.size(); ++i) write(array[i], items[i]);
+  void write(const std::optional<T>& value) {
+    if (value) return write(*value);
+    out.null();
   }
 
   template <class T>
-  static void write(json::value& out, const T& value) {
-    write_members(out.emplace_object(), value, Members<T>{});
+  void write(const std::vector<T>& items) {
+    out.open('[');
+    for (const T& item : items) write(item);
+    out.close(']');
+  }
+
+  template <class T>
+  void write(const T& value) {
+    out.open('{');
+    write_members(value, Members<T>{});
+    out.close('}');
   }
 
   template <class T, template <class...> class List, class... Member>
-  static void write_members(json::object& out, const T& value, List<Member...>) {
+  void write_members(const T& value, List<Member...>) {
     static_assert(kListsAllMembers<T, Member...>, "BOOST_DESCRIBE_STRUCT must list every member");
-    out.reserve(sizeof...(Member));
-    (write_member(out, Member::name, value.*Member::pointer), ...);
+    (write_described<Member>(value), ...);
+  }
+
+  template <class Member, class T>
+  void write_described(const T& value) {
+    constexpr std::string_view kKey = key_of(Member::name);
+    if constexpr (std::ranges::contains(kUnhashedKeys, kKey)) {
+      out.write_unhashed([&] { write_member(kKey, value.*Member::pointer); });
+    } else {
+      write_member(kKey, value.*Member::pointer);
+    }
   }
 
   template <class T>
-  static void write_member(json::object& out, const char* name, const T& value) {
-    write(out[key_of(name)], value);
+  void write_member(std::string_view key, const T& value) {
+    out.key(key);
+    write(value);
   }
 
   template <class T>
-  static void write_member(json::object& out, const char* name, const Omittable<T>& value) {
-    if (value.has_value()) write_member(out, name, *value);
+  void write_member(std::string_view key, const Omittable<T>& value) {
+    if (value.has_value()) write_member(key, *value);
   }
+
+  Output& out;
 };
 
 /// Each read() returns false, and leaves `out` unchanged, if the JSON value has the wrong type.
@@ -168,9 +228,15 @@ struct Reader {
 
 template <class Document>
 json::value to_json(const Document& document, const json::storage_ptr& storage) {
-  json::value out(storage);
-  Writer::write(out, document);
-  return out;
+  JsonTree tree{storage};
+  Writer<JsonTree>{tree}.write(document);
+  return tree.take();
+}
+
+template <class Document>
+JsonText& JsonText::add(const Document& document) {
+  Writer<JsonText>{*this}.write(document);
+  return *this;
 }
 
 template <class Document>
@@ -186,33 +252,37 @@ Document from_json(const json::value& json) {
 #define MUSTER_READ_WRITE(Document) \
   MUSTER_WRITE(Document);           \
   template Document from_json(const json::value&)
+#define MUSTER_SERVE(Document) \
+  MUSTER_READ_WRITE(Document); \
+  template JsonText& JsonText::add(const Document&)
 // NOLINTEND(bugprone-macro-parentheses)
 
-MUSTER_READ_WRITE(App);
+MUSTER_SERVE(App);
 MUSTER_READ_WRITE(AppPart);
 MUSTER_READ_WRITE(Diagnosis);
-MUSTER_READ_WRITE(Apps);
-MUSTER_READ_WRITE(Calls);
-MUSTER_READ_WRITE(Changes);
-MUSTER_READ_WRITE(Connections);
-MUSTER_READ_WRITE(Connectivity);
+MUSTER_SERVE(Apps);
+MUSTER_SERVE(Calls);
+MUSTER_SERVE(Changes);
+MUSTER_SERVE(Connections);
+MUSTER_SERVE(Connectivity);
 MUSTER_READ_WRITE(ControlRequest);
 MUSTER_READ_WRITE(ControlResult);
 MUSTER_READ_WRITE(Drain);
-MUSTER_READ_WRITE(Edge);
+MUSTER_SERVE(Edge);
 MUSTER_READ_WRITE(Keys);
-MUSTER_READ_WRITE(Networks);
-MUSTER_READ_WRITE(Nodes);
-MUSTER_READ_WRITE(Policy);
-MUSTER_READ_WRITE(PolicyVerdicts);
-MUSTER_READ_WRITE(Records);
+MUSTER_SERVE(Networks);
+MUSTER_SERVE(Nodes);
+MUSTER_SERVE(Policy);
+MUSTER_SERVE(PolicyVerdicts);
+MUSTER_SERVE(Records);
 MUSTER_READ_WRITE(Reload);
-MUSTER_READ_WRITE(Rollout);
-MUSTER_READ_WRITE(Status);
-MUSTER_READ_WRITE(Task);
+MUSTER_SERVE(Rollout);
+MUSTER_SERVE(Status);
+MUSTER_SERVE(Task);
 MUSTER_READ_WRITE(Tasks);
-MUSTER_READ_WRITE(Vip);
-MUSTER_READ_WRITE(VipReports);
+MUSTER_SERVE(Vip);
+MUSTER_SERVE(VipReports);
+MUSTER_SERVE(VipSummaries);
 MUSTER_READ_WRITE(Vips);
 MUSTER_WRITE(CheckReport);
 MUSTER_WRITE(Comparison);

@@ -5,7 +5,7 @@ muster_always_optimize(muster_base)  # its text and byte functions are in every 
 
 find_package(simdjson REQUIRED)
 muster_library(base::json
-  HEADERS json/reader.hpp json/rescue.hpp json/scan.hpp
+  HEADERS json/reader.hpp json/rescue.hpp json/scan.hpp json/writer.hpp
   SOURCES json/reader.cpp json/rescue.cpp json/scan.cpp
   DEPENDS muster::base simdjson::simdjson)
 

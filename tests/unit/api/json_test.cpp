@@ -9,6 +9,7 @@
 #include "api/cluster.hpp"
 #include "api/control.hpp"
 #include "api/edge.hpp"
+#include "api/json_text.hpp"
 #include "api/status.hpp"
 
 namespace muster::api {
@@ -28,6 +29,39 @@ TEST_CASE("api: members are written as keys, in the order of their declaration")
   CHECK(serialize(Changes{{{7, 1.5, "joined", "a \"quoted\" text"}}}) ==
         R"({"changes":[{"id":7,"at":1.5E0,"what":"joined","text":"a \"quoted\" text"}]})");
   CHECK(serialize(Vips{}) == "[]");
+}
+
+TEST_CASE("api: the text of a document is that of its tree") {
+  const auto check = [](const auto& document) {
+    CHECK(JsonText{}.add(document).take() == serialize(document) + '\n');
+  };
+  Task task;
+  task.ports.resize(2);
+  task.ports[1].vips = {"", "x"};
+  for (int byte = 0; byte < 256; ++byte) {
+    task.id = {'a', static_cast<char>(byte), 'b'};
+    check(task);
+  }
+  check(Changes{
+      {{7, 0.1, "joined", ""}, {std::numeric_limits<std::uint64_t>::max(), -2e300, "", ""}}});
+  check(Status{});
+  Edge edge;
+  edge.apps.emplace_back().responses = {{"2xx", 1}, {"5xx", 2}};
+  check(edge);
+}
+
+TEST_CASE("api: the content hash ignores counters, and nothing else") {
+  const auto hash_of = [](const Vip& vip) { return JsonText{}.add(vip).content_hash(); };
+  Vip vip;
+  vip.backend.resize(1);
+  const std::uint64_t first = hash_of(vip);
+  vip.connections = vip.backend[0].connections = 1'000;
+  CHECK(hash_of(vip) == first);
+  for (std::string* const text : {&vip.vip, &vip.backend[0].ip, &vip.policy}) {
+    const std::uint64_t before = hash_of(vip);
+    *text += 'x';
+    CHECK(hash_of(vip) != before);
+  }
 }
 
 TEST_CASE("api: an empty optional is null, and an Omittable without a value is omitted") {
