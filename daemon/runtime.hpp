@@ -29,6 +29,8 @@ struct Runtime {
 
   asio::any_io_executor control() { return context.get_executor(); }
 
+  metrics::Workers http_workers() { return {.lookups = lookups, .lists = lists}; }
+
   /// Returns the reasons why /readyz fails, or nothing if the node is ready.
   std::vector<std::string> readiness_failures() const {
     std::vector<std::string> reasons;
@@ -48,7 +50,8 @@ struct Runtime {
   host::DockerPortsCell docker_ports{std::make_shared<const std::vector<host::DockerPort>>()};
   asio::io_context context{1};       // the control thread
   NamedPool workers{"parser", 2};    // parse large documents; more threads would only add memory
-  NamedPool responses{"responses"};  // builds HTTP responses, which must not wait for parsing
+  NamedPool lookups{"lookups"};      // builds short HTTP responses
+  NamedPool lists{"lists"};          // builds long HTTP responses
   NamedPool conntrack{"conntrack"};  // reads conntrack, which can take a second
   NamedPool disk{"disk"};            // accesses files, so that a hung disk blocks nothing else
   HostChecks checks{registry};

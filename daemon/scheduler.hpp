@@ -48,8 +48,12 @@ class Scheduler {
   virtual std::set<std::string> unqueued_apps() const = 0;
   /// Returns true if find_app() knows the apps of this framework.
   virtual bool has_app_list(const FrameworkId& framework) const = 0;
-  /// Returns the reason for each task that the scheduler's checks exclude from new connections.
-  virtual std::map<TaskKey, std::string> health_reasons() const = 0;
+  /// Returns why the scheduler's checks exclude the task from new connections, or an empty string.
+  virtual std::string health_reason(const TaskKey& key) const = 0;
+  /// Adds the health_reason(), unless that is empty.
+  void add_health_reason(const TaskKey& key, std::map<TaskKey, std::string>& reasons) const {
+    if (std::string reason = health_reason(key); !reason.empty()) reasons[key] = std::move(reason);
+  }
   /// Returns the unready tasks whose deployment was canceled, so that no check will admit them.
   virtual std::set<TaskKey> canceled_tasks() const = 0;
   /// Returns the total number of instances that the apps of these tasks should have, if known.

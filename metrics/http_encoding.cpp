@@ -9,7 +9,6 @@
 #include <boost/json/serialize.hpp>
 
 #include "base/fields.hpp"
-#include "base/hash.hpp"
 #include "base/text.hpp"
 #include "metrics/gzip.hpp"
 
@@ -24,9 +23,9 @@ bool has_zero_quality(std::string_view parameter) {
   return text.starts_with("q=0") && text.find_first_not_of("0.", 2) == std::string::npos;
 }
 
-/// Hashes the body with FNV-1a. The ETag is weak, because the compressed body shares it.
+/// The ETag is weak, because the compressed body shares it.
 std::string etag_of(std::string_view body) {
-  const std::uint64_t hash = fnv1a64(body);
+  const std::uint64_t hash = std::hash<std::string_view>{}(body);
   std::array<char, 16> digits{};
   const auto end = std::to_chars(digits.data(), digits.data() + digits.size(), hash, 16).ptr;
   return "W/\"" + std::string{digits.data(), end} + '"';

@@ -10,14 +10,12 @@
 #include <sstream>
 #include <string>
 #include <string_view>
-#include <sys/socket.h>
 #include <utility>
 #include <vector>
 
 #include <boost/asio/cancellation_state.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/deferred.hpp>
-#include <boost/asio/experimental/channel.hpp>
 #include <boost/asio/experimental/parallel_group.hpp>
 #include <boost/asio/ip/host_name.hpp>
 #include <boost/asio/ip/tcp.hpp>
@@ -32,15 +30,18 @@
 #include <boost/beast/http.hpp>
 
 #include "base/assert.hpp"
+#include "base/io/bulk.hpp"
 #include "base/io/exceptions.hpp"
 #include "base/io/free_bind.hpp"
 #include "base/io/task_group.hpp"
 #include "base/io/to_asio.hpp"
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
+#include "metrics/disconnect.hpp"
 #include "metrics/http_encoding.hpp"
 #include "metrics/http_request.hpp"
 #include "metrics/instruments.hpp"
+#include "metrics/semaphore.hpp"
 
 namespace muster::metrics {
 
@@ -63,14 +64,17 @@ struct Connection {
 
 /// The plan for responding to one request.
 struct Reply {
+  HttpRequest request;
   Work work;  // if empty, `ready` is the response
   HttpResponse ready;
   Encoding encoding = {};
   unsigned version = 11;
   bool keep_alive = false;
   bool head = false;
-  bool json = false;    // send errors as JSON
-  bool waited = false;  // uses the separate worker slot for blocking queries
+  bool json = false;           // send errors as JSON
+  std::size_t sent_early = 0;  // see check_presence()
+  /// Shared only with a weak pointer that ends the turn of a slow client.
+  std::shared_ptr<Semaphore::Permit> turn;
 };
 
 /// Returns a plain-text response of one line.
@@ -82,35 +86,31 @@ std::string head_of(const HttpResponse& response, unsigned version, bool keep_al
 struct HttpServer::Impl {
   using Request = http::request<http::empty_body>;
   using Parser = http::request_parser<http::empty_body>;
-  using Slots = asio::experimental::channel<void(ErrorCode)>;
-  struct Slot {
-    Slots& slots;
-    ~Slot() {
-      slots.try_receive([](ErrorCode) {});
-    }
-  };
 
-  Impl(asio::any_io_executor executor, asio::thread_pool& pool, HttpOptions http_options,
+  Impl(const asio::any_io_executor& executor, Workers pools, HttpOptions http_options,
        prometheus::Registry& registry, Handler request_handler);
 
   asio::awaitable<void> run();
   asio::awaitable<void> serve(std::unique_ptr<Connection> owned);
   asio::awaitable<bool> read_first_bytes(Connection&, beast::flat_buffer&, Duration limit);
   asio::awaitable<ErrorCode> read_header(Connection&, beast::flat_buffer&, Parser&);
+  asio::awaitable<bool> respond(Connection&, Reply);
+  asio::awaitable<bool> take_turn(Connection&, Reply&);
   asio::awaitable<bool> wait(Connection&, Reply&);
-  asio::awaitable<HttpResponse> make(Reply);
-  asio::awaitable<HttpResponse> render(Reply);
+  asio::awaitable<HttpResponse> make(const Connection&, Reply&);
   asio::awaitable<bool> write(Connection&, const HttpResponse&, std::string head, bool with_body);
   asio::awaitable<void> close_gracefully(Connection&);
   Reply plan_reply(const Parser&, const Connection&);
+  void call_handler(Reply&) const;
   bool make_room(bool is_blocking);
+  bool mark_as_blocking(Connection&, Reply&);
   void count_closed(const char* reason) { closed.Add({{"reason", reason}}).Increment(); }
   void count_answer(unsigned status) {
     requests.Add({{"code", std::to_string(status)}}).Increment();
   }
 
   asio::any_io_executor control;
-  asio::thread_pool& workers;
+  Workers workers;
   HttpOptions options;
   Handler handler;
   tcp::acceptor acceptor;
@@ -118,12 +118,12 @@ struct HttpServer::Impl {
   std::list<Connection*> connections;
   /// Buffered bytes: [0] ordinary requests, [1] blocking queries.
   std::array<std::size_t, 2> unsent{};
-  // Semaphores that limit concurrent work: for ordinary responses, for list responses among them,
-  // and for responses to blocking queries.
-  Slots rendering;
-  Slots listing;
-  Slots waited;
-  std::size_t listings = 0;  // list responses that are running or queued
+  Semaphore list_turns{control, 1};
+  Semaphore query_turns{control, 2};  // one query that waits for a dead node does not stop others
+  // Responses to blocking queries become due together. They enter each pool one at a time, so that
+  // other responses do not wait for all of them.
+  Semaphore blocking_lookups{control, 1};
+  Semaphore blocking_lists{control, 1};
 
   prometheus::Registry& metric_registry;
   CounterFamily& requests = counter_family(metric_registry, "muster_http_requests_total",
@@ -200,17 +200,6 @@ bool is_header_safe(std::string_view text) {
   return std::none_of(text.begin(), text.end(), [](char c) { return c == '\r' || c == '\n'; });
 }
 
-/// Completes when the client disconnects. If the client sends more data instead, that data stays
-/// unread and this function waits until it is cancelled.
-asio::awaitable<void> wait_for_disconnect(tcp::socket& socket) {
-  const auto [error] = co_await socket.async_wait(tcp::socket::wait_read, kToken);
-  if (error) co_return;
-  char byte = 0;
-  if (::recv(socket.native_handle(), &byte, 1, MSG_PEEK | MSG_DONTWAIT) <= 0) co_return;
-  asio::steady_timer never{socket.get_executor(), asio::steady_timer::time_point::max()};
-  co_await never.async_wait(kToken);
-}
-
 Encoding encoding_of(const http::request<http::empty_body>& request) {
   const auto accepted = request[http::field::accept_encoding];
   const auto if_none_match = request[http::field::if_none_match];
@@ -220,22 +209,19 @@ Encoding encoding_of(const http::request<http::empty_body>& request) {
 
 }  // namespace
 
-HttpServer::Impl::Impl(asio::any_io_executor executor, asio::thread_pool& pool,
+HttpServer::Impl::Impl(const asio::any_io_executor& executor, Workers pools,
                        HttpOptions http_options, prometheus::Registry& registry,
                        Handler request_handler)
     : control{executor},
-      workers{pool},
+      workers{pools},
       options{std::move(http_options)},
       handler{std::move(request_handler)},
       acceptor{executor},
-      rendering{executor, std::max<std::size_t>(options.max_rendering, 1)},
-      listing{executor, 1},
-      waited{executor, 1},
       metric_registry{registry} {}
 
-HttpServer::HttpServer(asio::any_io_executor control, asio::thread_pool& workers,
-                       HttpOptions options, prometheus::Registry& registry, Handler handler)
-    : impl_{std::make_unique<Impl>(std::move(control), workers, std::move(options), registry,
+HttpServer::HttpServer(asio::any_io_executor control, Workers workers, HttpOptions options,
+                       prometheus::Registry& registry, Handler handler)
+    : impl_{std::make_unique<Impl>(control, workers, std::move(options), registry,
                                    std::move(handler))} {}
 
 HttpServer::~HttpServer() = default;
@@ -358,18 +344,10 @@ asio::awaitable<void> HttpServer::Impl::serve(std::unique_ptr<Connection> owned)
       co_return;
     } else {
       reply = plan_reply(parser, connection);
-      reply.waited = connection.is_blocking;
-      if (reply.work.wait && !co_await wait(connection, reply)) co_return;
     }
     const bool keep_alive = reply.keep_alive;
-    const bool with_body = !reply.head;
-    const unsigned version = reply.version;
-    const bool json = reply.json;
-    HttpResponse response = co_await make(std::move(reply));
-    if (json) response = error_as_json(std::move(response));
-    count_answer(response.status);
-    std::string head = head_of(response, version, keep_alive);
-    const bool sent = co_await write(connection, response, std::move(head), with_body);
+    auto responding = respond(connection, std::move(reply));
+    const bool sent = co_await std::move(responding);
     if (!sent) co_return;
     if (!keep_alive) break;
   }
@@ -547,23 +525,77 @@ Reply HttpServer::Impl::plan_reply(const Parser& parser, const Connection& conne
   target->request.method = reply.head ? "HEAD" : "GET";
   const auto client = connection.stream.socket().remote_endpoint(unknown);
   if (!unknown) target->request.client = from_asio(client.address());
+  reply.request = std::move(target->request);
+  call_handler(reply);
+  return reply;
+}
+
+void HttpServer::Impl::call_handler(Reply& reply) const {
+  reply.work = {};
   try {
-    reply.work = handler(target->request);
+    reply.work = handler(reply.request);
     if (!reply.work) reply.ready = text_response(404, "not found: unknown path");
   } catch (...) {
     reply.ready = internal_error(std::current_exception());
   }
-  return reply;
+}
+
+/// Returns false if the connection has ended.
+asio::awaitable<bool> HttpServer::Impl::respond(Connection& connection, Reply reply) {
+  if (reply.work.queue && !co_await take_turn(connection, reply)) co_return false;
+  if (reply.work.wait && !co_await wait(connection, reply)) co_return false;
+  HttpResponse response = co_await make(connection, reply);
+  if (reply.json) response = error_as_json(std::move(response));
+  count_answer(response.status);
+  std::string head = head_of(response, reply.version, reply.keep_alive).erase(0, reply.sent_early);
+  asio::steady_timer end_of_turn{control};
+  if (reply.turn) {
+    end_of_turn.expires_after(options.max_turn_while_sending);
+    end_of_turn.async_wait([weak = std::weak_ptr{reply.turn}](ErrorCode) {
+      if (const auto turn = weak.lock()) turn->reset();
+    });
+  }
+  const bool sent = co_await write(connection, response, std::move(head), !reply.head);
+  reply.turn.reset();
+  co_return sent;
+}
+
+/// Moves the connection to those of HttpOptions::max_waiting. Without room, it refuses the request.
+bool HttpServer::Impl::mark_as_blocking(Connection& connection, Reply& reply) {
+  connection.is_blocking = connection.is_blocking || make_room(true);
+  if (!connection.is_blocking) {
+    reply.ready = busy_response("server busy: too many blocking queries; retry later");
+  }
+  return connection.is_blocking;
+}
+
+/// Waits in the request's queue, and calls the handler again. Returns false if the client has gone.
+asio::awaitable<bool> HttpServer::Impl::take_turn(Connection& connection, Reply& reply) {
+  const bool is_list = std::exchange(reply.work, {}).queue == Queue::lists;
+  if (is_list && list_turns.users() >= options.max_listings) {
+    reply.ready = busy_response("server busy: too many list requests are queued; retry later");
+    co_return true;
+  }
+  if (!is_list && !mark_as_blocking(connection, reply)) co_return true;
+  // This wait needs no limit, because each earlier turn has one.
+  Semaphore& turns = is_list ? list_turns : query_turns;
+  Semaphore::Permit turn = co_await turns.acquire();
+  if (!turn) co_return false;
+  co_await yield_to_others(control);  // changes of the cluster go first
+  const Presence presence = co_await check_presence(connection.stream.socket());
+  if (presence == Presence::gone) co_return false;
+  reply.sent_early = presence == Presence::half_closed ? 1 : 0;
+  reply.turn = std::make_shared<Semaphore::Permit>(std::move(turn));
+  reply.request.has_turn = true;
+  call_handler(reply);
+  MUSTER_ASSERT(!reply.work.queue);
+  co_return true;
 }
 
 /// Runs the waiting phase of a blocking query. Returns false if the client disconnects first.
 asio::awaitable<bool> HttpServer::Impl::wait(Connection& connection, Reply& reply) {
-  const auto work = std::exchange(reply.work, {}).wait;
-  if (!connection.is_blocking && !make_room(true)) {
-    reply.ready = busy_response("server busy: too many blocking queries; retry later");
-    co_return true;
-  }
-  connection.is_blocking = reply.waited = true;
+  const auto work = std::move(std::exchange(reply.work, {}).wait);
+  if (!mark_as_blocking(connection, reply)) co_return true;
   connection.stream.expires_never();
   struct Counted {
     prometheus::Gauge& gauge;
@@ -586,37 +618,26 @@ asio::awaitable<bool> HttpServer::Impl::wait(Connection& connection, Reply& repl
   co_return true;
 }
 
-asio::awaitable<HttpResponse> HttpServer::Impl::make(Reply reply) {
+asio::awaitable<HttpResponse> HttpServer::Impl::make(const Connection& connection, Reply& reply) {
+  const Cost cost = reply.work.cost;
   if (!reply.work.make) co_return std::move(reply.ready);
-  if (reply.work.cost == Cost::none) co_return run_or_500(reply.work.make);
-  if (reply.waited || reply.work.cost == Cost::some) co_return co_await render(std::move(reply));
-  if (listings >= options.max_listings)
-    co_return busy_response("server busy: too many list requests are queued; retry later");
-  struct Counted {
-    std::size_t& count;
-    explicit Counted(std::size_t& all) : count{all} { ++count; }
-    ~Counted() { --count; }
-  };
-  const Counted counted{listings};
-  const auto [stopped] = co_await listing.async_send(ErrorCode{}, kToken);
-  if (stopped) co_return text_response(503, "the daemon is shutting down");
-  const Slot slot{listing};
-  co_return co_await render(std::move(reply));
-}
-
-asio::awaitable<HttpResponse> HttpServer::Impl::render(Reply reply) {
-  // No limit on this wait: it ends with the work of those in front, which is computing only.
-  Slots& slots = reply.waited ? waited : rendering;
-  const auto [stopped] = co_await slots.async_send(ErrorCode{}, kToken);
-  if (stopped) co_return text_response(503, "the daemon is shutting down");
-  const Slot slot{slots};
-  const std::size_t& sent = unsent[reply.waited ? 1 : 0];
-  std::function<HttpResponse()> work = [make = std::move(reply.work.make),
-                                        encoding = std::move(reply.encoding)] {
+  if (cost == Cost::none) co_return run_or_500(reply.work.make);
+  std::function<HttpResponse()> work = [make = std::exchange(reply.work.make, {}),
+                                        &encoding = reply.encoding] {
     return run_or_500([&] { return encode(make(), encoding); });
   };
-  HttpResponse response = co_await on_worker<HttpResponse>(workers, std::move(work));
-  if (sent > 0 && sent + response.body.size() > options.max_unsent_bytes) {
+  if (cost == Cost::little && !reply.encoding.gzip) co_return work();
+  Semaphore::Permit permit;
+  if (connection.is_blocking) {
+    Semaphore& pool = cost == Cost::listing ? blocking_lists : blocking_lookups;
+    permit = co_await pool.acquire();
+    if (!permit) co_return text_response(503, "the daemon is shutting down");
+  }
+  HttpResponse response = co_await on_worker<HttpResponse>(workers.of(cost), std::move(work));
+  // A large list that is being sent must not cause the refusal of a small response.
+  const std::size_t others = unsent[connection.is_blocking ? 1 : 0];
+  const bool is_small = response.body.size() <= kWriteBytes;
+  if (!is_small && others > 0 && others + response.body.size() > options.max_unsent_bytes) {
     response = busy_response("server busy: the response buffer is full; retry later");
   }
   co_return response;

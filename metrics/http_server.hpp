@@ -29,6 +29,7 @@ struct HttpRequest {
   std::string path;
   std::map<std::string, std::string> query;  // of a key given twice, the first value
   std::optional<IpAddress> client = {};      // unset if the connection has been reset
+  bool has_turn = false;                     // see Work::queue
 };
 
 struct HttpResponse {
@@ -41,25 +42,44 @@ struct HttpResponse {
   std::optional<std::uint64_t> content = {};
 };
 
-/// What an answer costs, and so what it waits for: short ones never wait for long ones.
+/// Selects the thread that builds a response, so that short responses never wait for long ones.
 enum class Cost : std::uint8_t {
-  none,     // made at once, on the control thread: some microseconds
-  some,     // made on the worker pool
-  listing,  // likewise, but one at a time: it may take a second
+  none,     // the control thread; the response is neither compressed nor given an ETag
+  little,   // less than a switch of threads: like `none`, unless the client accepts gzip
+  some,     // Workers::lookups; a few milliseconds
+  listing,  // Workers::lists; up to a second
+};
+
+/// The threads that build responses. Each pool has one.
+struct Workers {
+  boost::asio::thread_pool& lookups;
+  boost::asio::thread_pool& lists;
+
+  boost::asio::thread_pool& of(Cost cost) const { return cost == Cost::listing ? lists : lookups; }
+};
+
+/// The queues in which expensive requests wait for their turn.
+enum class Queue : std::uint8_t {
+  lists,    // one request at a time
+  queries,  // for requests that then wait for other nodes, which must not hold up the lists
 };
 
 /// The work of making one answer. An empty `make` means 404.
 struct Work {
   std::function<HttpResponse()> make;
   Cost cost = Cost::some;
-  /// If there is one, it runs on the control thread before anything is made, and gives the work in
-  /// place of this: for what has to be waited for, a change or another node's answer. It needs a
-  /// limit of its own, and is cancelled when the client goes. See HttpOptions::max_waiting.
+  /// If there is one, it runs once on the control thread before anything is made, and gives the
+  /// work in place of this: for what has to be waited for, a change or another node's answer. It
+  /// needs a limit of its own, and is cancelled when the client goes. See HttpOptions::max_waiting.
   std::function<boost::asio::awaitable<Work>()> wait;
+  /// If set, the request waits in this queue, and the handler is then called again with
+  /// HttpRequest::has_turn. A request that is refused, or whose client leaves, thus costs nothing.
+  std::optional<Queue> queue;
   Work() = default;
+  Work(Queue wanted) : queue{wanted} {}
   template <std::invocable Make>
   Work(Make work, Cost costs = Cost::some) : make{std::move(work)}, cost{costs} {}
-  explicit operator bool() const noexcept { return make || wait; }
+  explicit operator bool() const noexcept { return make || wait || queue; }
 };
 /// Work that `wait` gives once it has what it waits for.
 inline Work work_after(std::function<boost::asio::awaitable<Work>()> wait) {
@@ -98,9 +118,12 @@ struct HttpOptions {
   Duration header_timeout{10'000};      // from a request's first byte to the end of its headers
   Duration write_timeout{10'000};       // without any progress of the client
   Duration response_timeout{60'000};    // for a whole response, so that trickling has an end
-  std::size_t max_rendering = 4;        // responses being made at once; others wait their turn
-  std::size_t max_listings = 32;  // waiting for theirs: 503 above. Fewer than max_connections, so
-                                  // that there is always one to make room for a newcomer
+  /// Requests in Queue::lists, including the one that has its turn; further ones get 503. It is
+  /// below max_connections, so that other clients can still connect.
+  std::size_t max_listings = 32;
+  /// A request keeps its turn for this long while its response is sent. Responses to clients that
+  /// read quickly therefore do not accumulate.
+  Duration max_turn_while_sending{1'000};
   std::size_t max_unsent_bytes = 128U << 20;  // of all responses together: 503 above
 };
 
@@ -113,8 +136,8 @@ struct HttpOptions {
 /// them.
 class HttpServer {
  public:
-  /// `workers` and `registry` must outlive run(); the pool must not be stopped before run() ends.
-  HttpServer(boost::asio::any_io_executor control, boost::asio::thread_pool& workers, HttpOptions,
+  /// The pools and `registry` must outlive run(); the pools must not be stopped before run() ends.
+  HttpServer(boost::asio::any_io_executor control, Workers workers, HttpOptions,
              prometheus::Registry& registry, Handler);
   HttpServer(const HttpServer&) = delete;
   HttpServer& operator=(const HttpServer&) = delete;

@@ -49,6 +49,7 @@ muster_pytest("diagnosis: an app fails if no edge node serves its group" e2e/cli
 muster_pytest("diagnosis: an app that waits for its dependency has not failed" e2e/marathon/launch_queue_test.py)
 muster_pytest("diagnosis: trace accepts URLs, host names and task addresses" e2e/cli/trace_forms_test.py TIMEOUT 400)
 muster_pytest("diagnosis: requests read only the apps and VIPs that they show" e2e/cli/request_scope_test.py)
+muster_pytest("api: large requests are all served, and take little memory" e2e/api/large_requests_test.py TIMEOUT 400)
 muster_pytest("api: many blocking queries return together, and block no command" e2e/api/many_waiters_test.py TIMED)
 foreach(records plain signed)
   muster_pytest("diagnosis: nodes share facts without polling (${records})" e2e/cluster/shared_facts_test.py SELECT "polling and ${records}" TIMEOUT 400)

@@ -48,9 +48,9 @@ Result<boost::json::value, AskError> ask_with_vip_filter(const Target& target,
 
 }  // namespace
 
-std::string label_of(const api::Vip& vip) {
-  const VipQuery named = VipQuery::parse(vip.vip);
-  return named.host + ':' + named.port + '/' + vip.protocol;
+std::string label_of(const std::string& vip, const std::string& protocol) {
+  const VipQuery named = VipQuery::parse(vip);
+  return named.host + ':' + named.port + '/' + protocol;
 }
 
 api::Vips find_vips(const api::Vips& vips, std::string_view name) {
@@ -78,12 +78,6 @@ Result<boost::json::value, AskError> ask_for_matching_vips(const Target& target,
   return may_hide_match ? ask_daemon(target, "/v1/vips") : response;
 }
 
-Result<boost::json::value, AskError> ask_for_vips(const Target& target, std::string_view name) {
-  auto response = ask_with_vip_filter(target, name);
-  const bool has_no_match = response && *response == boost::json::array{};
-  return has_no_match ? ask_daemon(target, "/v1/vips") : response;
-}
-
 std::string no_such_vip(const api::Vips& vips, std::string_view name) {
   const VipQuery wanted = VipQuery::parse(name);
   const std::string part = wanted.host.substr(0, wanted.host.find('.'));
@@ -93,10 +87,9 @@ std::string no_such_vip(const api::Vips& vips, std::string_view name) {
   std::set<std::string> seen;                 // a dual-stack VIP has two entries
   for (const api::Vip& vip : vips) {
     const std::string label = label_of(vip);
-    if (!seen.insert(label).second) continue;
     const std::string host = label.substr(0, label.rfind(':'));
     labels.emplace(whole ? host : host.substr(0, host.find('.')), label);
-    if (!part.empty() && label.find(part) != std::string::npos) alike.push_back(label);
+    if (!part.empty() && label.contains(part) && seen.insert(label).second) alike.push_back(label);
   }
   // Those of that very name first: many may only contain it.
   std::stable_partition(alike.begin(), alike.end(),
@@ -143,16 +136,13 @@ std::vector<std::string> candidate_apps(const api::Vips& vips, std::string_view 
   return names;
 }
 
-std::string why_no_vip(const Target& target, const api::Vips& vips, std::string_view name) {
+std::string why_no_vip(const Target& target, std::string_view name) {
   if (std::string unknown = not_known_yet(target); !unknown.empty()) return unknown;
+  const auto vips = fetch_or_empty<api::Vips>(target, kVipSummariesPath);
   for (const std::string& candidate : candidate_apps(vips, name)) {
     if (const auto app = fetch_app(target, candidate)) return explain_missing_vip(*app);
   }
   return no_such_vip(vips, name);
-}
-
-std::string why_no_vip(const Target& target, std::string_view name) {
-  return why_no_vip(target, fetch_or_empty<api::Vips>(target, "/v1/vips"), name);
 }
 
 }  // namespace muster::cli

@@ -11,7 +11,13 @@
 namespace muster::cli {
 
 /// `web.marathon:80/tcp` for a VIP as /v1/vips has it: what labels and /v1/tasks?vip= call it.
-std::string label_of(const api::Vip& vip);
+std::string label_of(const std::string& vip, const std::string& protocol);
+inline std::string label_of(const api::Vip& vip) {
+  return label_of(vip.vip, vip.protocol);
+}
+
+/// Lists all VIPs without their backends. The response also parses as api::Vips.
+inline constexpr const char* kVipSummariesPath = "/v1/vips?summary=true";
 
 /// Those that `name` may mean: `web`, `web.marathon`, the whole domain name, the address, each with
 /// or without port and `/tcp` or `/udp`, and its label `/shop/web`. An exact match hides looser
@@ -21,8 +27,6 @@ api::Vips find_vips(const api::Vips& vips, std::string_view name);
 /// Requests only the VIPs that match `name`.
 Result<boost::json::value, AskError> ask_for_matching_vips(const Target& target,
                                                            std::string_view name);
-/// Requests the VIPs that match `name`. If there are none, it requests all VIPs, for suggestions.
-Result<boost::json::value, AskError> ask_for_vips(const Target& target, std::string_view name);
 
 /// What to say when there is none: names that look alike.
 std::string no_such_vip(const api::Vips& vips, std::string_view name);
@@ -36,8 +40,6 @@ Result<api::VipReports, AskError> fetch_reports(const Target& target, const api:
 std::vector<std::string> candidate_apps(const api::Vips& vips, std::string_view name);
 
 /// Explains why no VIP has this name. The node may have no state yet, or the name is an app's.
-std::string why_no_vip(const Target&, const api::Vips& vips, std::string_view name);
-/// The same, but it first requests all VIPs.
 std::string why_no_vip(const Target& target, std::string_view name);
 
 }  // namespace muster::cli

@@ -3,6 +3,7 @@
 #include <cstdio>
 #include <map>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <sys/ioctl.h>
 #include <thread>
@@ -30,19 +31,37 @@ std::string frame(const std::string& text, const TopOptions& options) {
   return "\x1b[H\x1b[2J" + fit(text, rows, size.ws_col);
 }
 
+api::VipSummaries read_summaries(const boost::json::value& response) {
+  auto summaries = api::from_json<api::VipSummaries>(response);
+  if (std::ranges::any_of(summaries, &api::VipSummary::backends)) return summaries;
+  // A daemon of 0.9.0 lists the backends instead of counting them.
+  const auto vips = api::from_json<api::Vips>(response);
+  for (auto&& [summary, vip] : std::views::zip(summaries, vips)) {
+    summary.backends = vip.backend.size();
+    for (const api::Backend& backend : vip.backend) {
+      summary.active_backends += backend.weight > 0 ? 1U : 0U;
+    }
+  }
+  return summaries;
+}
+
 class Top {
  public:
-  std::vector<Row> sample(const api::Vips& vips, double now, bool stepped) {
+  std::vector<Row> sample(const api::VipSummaries& vips, double now, bool stepped) {
     std::map<std::string, ConnectionRate> seen;
     std::vector<Row> rows;
-    for (const api::Vip& vip : vips) {
-      Row row{label_of(vip), vip.address, {}, vip.connections, vip.backend.size()};
-      for (const api::Backend& backend : vip.backend) row.taking += backend.weight > 0 ? 1U : 0U;
+    for (const api::VipSummary& vip : vips) {
+      Row row{label_of(vip.vip, vip.protocol),
+              vip.address,
+              {},
+              vip.connections,
+              vip.backends,
+              vip.active_backends};
       // One VIP may have several addresses.
       const std::string key = row.vip + ' ' + row.address;
-      ConnectionRate rate = std::move(rates_[key]);
+      auto known = rates_.extract(key);
+      ConnectionRate& rate = known ? seen.insert(std::move(known)).position->second : seen[key];
       row.connections_per_second = rate.update(now, static_cast<double>(row.connections), stepped);
-      seen.emplace(key, std::move(rate));
       rows.push_back(std::move(row));
     }
     rates_ = std::move(seen);
@@ -100,10 +119,10 @@ int top(const Target& target, const TopOptions& options) {
     const auto response = ask_daemon(target, "/v1/status");
     if (!response) return complain(response.error().line);
     const auto status = api::from_json<api::Status>(*response);
-    const auto listed = ask_daemon(target, "/v1/vips");
+    const auto listed = ask_daemon(target, kVipSummariesPath);
     // While the node has no state, the first line says why.
     if (!listed && not_known_yet(target).empty()) return complain(listed.error().line);
-    const auto vips = listed ? api::from_json<api::Vips>(*listed) : api::Vips{};
+    const auto vips = listed ? read_summaries(*listed) : api::VipSummaries{};
     const std::chrono::duration<double> now = Clock::now().time_since_epoch();
     auto rows = samples.sample(vips, now.count(), status.lb.driver == "ipvs");
     const std::string summary = head(status, rows);

@@ -59,11 +59,11 @@ std::string show_vip_report(const api::VipReport& vip) {
 }  // namespace
 
 int vip(const Target& target, const std::string& name) {
-  const auto response = ask_for_vips(target, name);
+  const auto response = ask_for_matching_vips(target, name);
   if (!response) return complain(target, response.error());
   const auto vips = api::from_json<api::Vips>(*response);
   const auto found = find_vips(vips, name);
-  if (found.empty()) return complain(why_no_vip(target, vips, name));
+  if (found.empty()) return complain(why_no_vip(target, name));
   const auto all = fetch_reports(target, found);
   if (!all) return complain(target, all.error());
   if (target.json) {

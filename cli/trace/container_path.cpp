@@ -64,14 +64,10 @@ bool is_diverted(const IpAddress& address, TraceReport& report) {
 
 /// Addresses on Docker's bridges repeat on every node, so only local tasks count.
 void identify_docker_task(const Target& target, const IpAddress& address, TraceReport& report) {
-  const std::vector<IpAddress> own = local_addresses();
-  const auto is_own = [&own](const std::string& text) {
-    const auto parsed = IpAddress::parse(text);
-    return parsed && std::ranges::count(own, *parsed) > 0;
-  };
-  for (const api::Task& task : fetch_or_empty<api::Tasks>(target, "/v1/tasks")) {
-    if (std::ranges::count(task.addresses, address.to_string()) > 0 &&
-        std::ranges::any_of(task.agent_addresses, is_own)) {
+  for (const IpAddress& own : local_addresses()) {
+    const std::string path = "/v1/tasks?node=" + escaped(own.to_string());
+    for (const api::Task& task : fetch_or_empty<api::Tasks>(target, path)) {
+      if (!std::ranges::contains(task.addresses, address.to_string())) continue;
       return report.add(Verdict::good, "task", task.id + " of app " + task.name);
     }
   }

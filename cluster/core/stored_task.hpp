@@ -97,6 +97,8 @@ class StoredTask {
 
   /// Empty until the first join().
   const TaskId& id() const noexcept { return id_; }
+  /// The task must be visible.
+  TaskKey key() const { return {placement_->framework->id, id_}; }
   const std::shared_ptr<const AppData>& app_data() const noexcept { return app_data_; }
   bool host_down() const noexcept { return host_down_; }
   /// Returns true if the record comes from the agent's speaker instead of the publisher.

@@ -481,10 +481,11 @@ void AppMonitor::add_routes(Router& router) {
           respond(json::serialize(api::to_json(part)));
         });
       });
-  router.get("/v1/apps", {.needs_state = true}, [this](const Request& request) {
+  router.get("/v1/apps", {.needs_state = true}, [this](const Request& request) -> Reply {
     const bool asks_all_nodes = request.text("nodes") == "all";
     const std::string text = request.text("name");
     if (asks_all_nodes || (text.empty() && tracker_.apps().size() > kMaxAppsWithoutPause)) {
+      if (tracker_.apps().size() > kMaxAppsWithoutPause && !request.has_turn) return Queue::queries;
       return metrics::work_after([this, asks_all_nodes] { return list_reply(asks_all_nodes); });
     }
     std::set<std::string> names;
@@ -492,7 +493,7 @@ void AppMonitor::add_routes(Router& router) {
     api::Apps apps = text.empty()
                          ? list(select_apps(known_facts(), kMaxAppsWithoutPause), context())
                          : list_named(names);
-    return cacheable({[apps = std::move(apps)] { return list_response(apps); }, Cost::listing});
+    return cacheable({[apps = std::move(apps)] { return list_response(apps); }, Cost::some});
   });
 }
 
@@ -514,10 +515,11 @@ asio::awaitable<Reply> AppMonitor::list_reply(bool asks_all_nodes) {
     }
     std::ranges::move(list(std::move(slice), shared), std::back_inserter(apps));
   }
+  const Cost cost = cost_of(apps.size());
   auto build = [apps = std::move(apps), asks_all_nodes] {
     return asks_all_nodes ? json_response(apps) : list_response(apps);
   };
-  co_return cacheable({std::move(build), Cost::listing});
+  co_return cacheable({std::move(build), cost});
 }
 
 }  // namespace muster::daemon

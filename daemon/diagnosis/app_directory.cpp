@@ -2,10 +2,13 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "base/task_identity.hpp"
 #include "base/text.hpp"
+#include "daemon/lb/listings.hpp"
+#include "lb/core/vip_table.hpp"
 
 namespace muster::daemon {
 
@@ -20,17 +23,29 @@ TaskList tasks_of_app(const TaskIndex& index, AppName name) {
   return found;
 }
 
-std::string app_with_host(const cluster::Table& view, std::string_view host) {
-  const auto is_host = [host](std::string_view one) { return equals_ignoring_case(one, host); };
-  const cluster::StoredTask::AppData* previous = nullptr;  // an app's tasks are neighbors
-  for (const auto& [key, row] : view.rows()) {
-    const auto* const data = row.visible ? row.value->app_data().get() : nullptr;
-    if (data == nullptr || std::exchange(previous, data) == data) continue;
-    for (const auto& [name, value] : data->marathon ? data->marathon->labels : *data->edge_labels) {
-      if (!name.ends_with("_VHOST") || std::ranges::none_of(split(value, ", \t"), is_host))
-        continue;
-      return app_id_of(key.task, row.value->name(), row.value->discovery_name());
+bool is_large_app(const TaskIndex& index, const lb::Balancer* balancer, const AppName& name) {
+  const StoredTasks candidates = index.app_candidates(name, kMaxDiagnosedItems);
+  if (count_items(candidates) > kMaxDiagnosedItems) return true;
+  if (balancer == nullptr) return false;
+  // Other apps may share the VIPs.
+  std::set<VipLabel> labels;
+  for (const auto& stored : candidates) {
+    const Task task = stored->task();
+    for (const TaskPort& port : task.ports) {
+      for (const VipLabel& label : port.vips)
+        labels.insert({label.host, label.port, label.protocol});
     }
+  }
+  std::size_t backends = 0;
+  for (const VipLabel& label : labels) backends += balancer->table().count_backends(label);
+  return backends > kMaxDiagnosedItems;
+}
+
+std::string app_with_host(const TaskIndex& index, std::string_view host) {
+  const auto is_host = [host](std::string_view one) { return equals_ignoring_case(one, host); };
+  for (const auto& stored : index.virtual_host_candidates(host)) {
+    const Task task = stored->task();
+    if (std::ranges::any_of(virtual_hosts_of(task), is_host)) return app_id_of(task);
   }
   return {};
 }

@@ -4,6 +4,7 @@
 #include <array>
 #include <functional>
 #include <set>
+#include <unordered_set>
 #include <utility>
 
 #include <boost/asio/post.hpp>
@@ -107,6 +108,24 @@ EndpointProbes::Targets probe_targets(const DiagnosisInput& input) {
   return targets;
 }
 
+/// Returns the tasks of the app and of its VIPs, each once.
+TaskList distinct_tasks(const DiagnosisInput& input) {
+  TaskList tasks = input.tasks;
+  std::unordered_set<std::shared_ptr<const Task>> seen{tasks.begin(), tasks.end()};
+  for (const DiagnosisInput::KnownVip& vip : input.vips) {
+    for (const auto& task : vip.tasks) {
+      if (seen.insert(task).second) tasks.push_back(task);
+    }
+  }
+  return tasks;
+}
+
+Cost cost_of_diagnosis(const DiagnosisInput& input) {
+  std::size_t items = input.tasks.size();
+  for (const DiagnosisInput::KnownVip& vip : input.vips) items += vip.tasks.size();
+  return cost_of(items);
+}
+
 /// A port on a task's host, which that host can inspect.
 struct HostPort {
   Endpoint endpoint;
@@ -165,8 +184,7 @@ DiagnosisModule::DiagnosisModule(const Dependencies& modules)
 // ---- Facts ----
 
 NodeFindings DiagnosisModule::node_findings() const {
-  NodeFindings findings{.check_results = modules_.scheduler.health_reasons(),
-                        .canceled_tasks = modules_.scheduler.canceled_tasks()};
+  NodeFindings findings{.canceled_tasks = modules_.scheduler.canceled_tasks()};
   for (const HealthTracker::Problem& problem : modules_.health.tracker().problems()) {
     if (std::ranges::count(kStateProblems, problem.kind) == 0) continue;
     const bool has_failed = problem.kind == "kernel" ||
@@ -183,31 +201,43 @@ NodeFindings DiagnosisModule::node_findings() const {
   return findings;
 }
 
-/// `statuses` must come from the running balancer.
-std::vector<DiagnosisInput::KnownVip> DiagnosisModule::with_tasks(
-    std::vector<lb::Balancer::VipStatus> statuses) const {
-  std::vector<DiagnosisInput::KnownVip> vips;
+/// `statuses` must come from the running balancer. All VIPs share one decoded copy of each task.
+void DiagnosisModule::set_vips(std::vector<lb::Balancer::VipStatus> statuses,
+                               DiagnosisInput& input) const {
+  std::map<TaskKey, std::shared_ptr<const Task>> decoded;
+  for (const auto& task : input.tasks) decoded.emplace_hint(decoded.end(), key_of(*task), task);
   const lb::Balancer* const balancer = modules_.lb.running_balancer();
   for (lb::Balancer::VipStatus& status : statuses) {
     TaskList tasks;
+    auto next = decoded.begin();  // the keys are sorted, so the next one is usually adjacent
     for (const TaskKey& key : balancer->table().tasks_of(status.vip)) {
-      if (auto task = modules_.state.view().task(key)) tasks.push_back(std::move(task));
+      if (next == decoded.end() || next->first != key) next = decoded.try_emplace(key).first;
+      std::shared_ptr<const Task>& task = next++->second;
+      if (task == nullptr) task = modules_.state.view().task(key);
+      if (task != nullptr) tasks.push_back(task);
     }
-    vips.push_back({std::move(status), std::move(tasks)});
+    input.vips.push_back({std::move(status), std::move(tasks)});
   }
-  return vips;
+}
+
+void DiagnosisModule::add_check_results(DiagnosisInput& input) const {
+  for (const auto& task : distinct_tasks(input)) {
+    modules_.scheduler.add_health_reason(key_of(*task), input.node.check_results);
+  }
 }
 
 void DiagnosisModule::add_vips(DiagnosisInput& input) const {
-  std::map<std::string, VipLabel> declared;
-  std::set<std::string> with_endpoint;
+  std::map<VipLabel, bool> has_endpoint;
   for (const auto& task : input.tasks) {
     for (const TaskPort& port : task->ports) {
-      for (const VipLabel& label : port.vips) {
-        const std::string& text = declared.emplace(vip_label(label), label).first->first;
-        if (!port.endpoints.empty()) with_endpoint.insert(text);
-      }
+      for (const VipLabel& label : port.vips) has_endpoint[label] |= !port.endpoints.empty();
     }
+  }
+  std::map<std::string, VipLabel> declared;
+  std::set<std::string> with_endpoint;
+  for (const auto& [label, is_reachable] : has_endpoint) {
+    const std::string& text = declared.emplace(vip_label(label), label).first->first;
+    if (is_reachable) with_endpoint.insert(text);
   }
   if (declared.empty()) return;
   const lb::Balancer* const balancer = modules_.lb.running_balancer();
@@ -217,7 +247,7 @@ void DiagnosisModule::add_vips(DiagnosisInput& input) const {
     auto statuses = balancer->vips_of(labels);
     // A name's former address may now belong to another name.
     std::erase_if(statuses, [&](const auto& vip) { return !declared.contains(vip_label(vip)); });
-    input.vips = with_tasks(std::move(statuses));
+    set_vips(std::move(statuses), input);
   }
   for (const DiagnosisInput::KnownVip& vip : input.vips) with_endpoint.erase(vip_label(vip.status));
   for (const std::string& text : with_endpoint) {
@@ -251,6 +281,7 @@ std::optional<DiagnosisInput> DiagnosisModule::local_input(const std::string& na
   if (config.dns.enabled) input.naming = config.dns.naming;
   input.domain = config.dns.domain;
   input.node = node_findings();
+  add_check_results(input);
   return input;
 }
 
@@ -307,11 +338,7 @@ void DiagnosisModule::inspect_port(const std::string& argument,
 asio::awaitable<void> DiagnosisModule::probe_and_inspect(DiagnosisInput* input) {
   NodeFindings& node = input->node;
   node.probes = co_await probes_.run(probe_targets(*input), kFullProbeTimeout);
-  TaskList tasks = input->tasks;
-  for (const DiagnosisInput::KnownVip& vip : input->vips) {
-    tasks.insert(tasks.end(), vip.tasks.begin(), vip.tasks.end());
-  }
-  const auto port = choose_port_to_inspect(tasks, node);
+  const auto port = choose_port_to_inspect(distinct_tasks(*input), node);
   const auto self = modules_.runtime.config.node.own();
   if (!port || !self) co_return;
   node.inspected_endpoint = to_string(port->endpoint);
@@ -343,31 +370,39 @@ void DiagnosisModule::add_routes(Router& router) {
 Reply DiagnosisModule::app_reply(const Request& request) {
   std::string name{trim(request.text("app"))};
   if (name.empty() && !request.text("host").empty()) {
-    name = app_with_host(modules_.state.view(), request.text("host"));
+    name = app_with_host(modules_.state.task_index(), request.text("host"));
     if (name.empty()) return text_reply(404, "no app has this virtual host");
   }
   if (AppName{name}.prefix().empty() || name.size() > kMaxAppIdBytes) {
     return text_reply(400, "app: expected an app, like ?app=/shop/api");
   }
+  if (!request.has_turn &&
+      is_large_app(modules_.state.task_index(), modules_.lb.running_balancer(), AppName{name})) {
+    return Queue::queries;
+  }
   auto input = local_input(name);
   if (!input) {
-    api::Strings ids;
-    for (const auto& [id, app] : modules_.apps.tracker().apps()) {
-      if (app.tasks > 0 || app.wanted() > 0) ids.push_back(id);
-    }
-    auto build = [name, apps = std::move(ids)] {
-      const auto similar = nearest(name.starts_with('/') ? name : '/' + name, apps);
-      const std::string hint = similar
-                                   ? "did you mean " + *similar + '?'
-                                   : "check its deployment in the scheduler, or run `muster tasks`";
-      return text_response("no app named " + in_quotes(name) + " has a task; " + hint + '\n', 404);
-    };
-    return {std::move(build), Cost::listing};
+    const bool is_slow = modules_.apps.tracker().apps().size() > kMaxLookupItems;
+    return is_slow && !request.has_turn ? Queue::queries : unknown_app_reply(name);
   }
   return metrics::work_after(
-      [this, known = std::move(*input), probe = request.text("probe") == "true"] {
-        return complete_app(known, probe);
+      [this, known = std::move(*input), probe = request.text("probe") == "true"]() mutable {
+        return complete_app(std::move(known), probe);
       });
+}
+
+Reply DiagnosisModule::unknown_app_reply(const std::string& name) const {
+  api::Strings ids;
+  for (const auto& [id, app] : modules_.apps.tracker().apps()) {
+    if (app.tasks > 0 || app.wanted() > 0) ids.push_back(id);
+  }
+  return [name, apps = std::move(ids)] {
+    const auto similar = nearest(name.starts_with('/') ? name : '/' + name, apps);
+    const std::string hint = similar
+                                 ? "did you mean " + *similar + '?'
+                                 : "check its deployment in the scheduler, or run `muster tasks`";
+    return text_response("no app named " + in_quotes(name) + " has a task; " + hint + '\n', 404);
+  };
 }
 
 asio::awaitable<Reply> DiagnosisModule::complete_app(DiagnosisInput input, bool probe) {
@@ -398,32 +433,44 @@ asio::awaitable<Reply> DiagnosisModule::complete_app(DiagnosisInput input, bool 
   AppFactList seen;
   for (const api::AppPart& part : input.parts) append_facts(part.facts, Clock::now(), seen);
   input.record = modules_.apps.record_of(input.id, std::move(seen));
+  const Cost cost = std::max(cost_of_diagnosis(input), Cost::some);
   auto build = [all = std::move(input)] { return json_response(diagnose_app(all)); };
-  co_return Reply{std::move(build)};
+  co_return Reply{std::move(build), cost};
 }
 
 Reply DiagnosisModule::vips_reply(const Request& request) {
-  const VipFilter filter{request.text("vip"), modules_.state.view()};
+  const VipFilter filter{request.text("vip"), modules_.state.task_index()};
   if (filter.empty()) return text_reply(400, "vip: expected a VIP, like ?vip=web.marathon:80");
+  DiagnosisInput input{.id = {}, .node = node_findings()};
   if (modules_.lb.balancer() == nullptr) {
-    return {[cluster = deferred_snapshot(modules_.state.view()), filter, node = node_findings(),
+    if (!request.has_turn) return Queue::lists;
+    for (const auto& task : filter.candidates(modules_.state.task_index())) {
+      modules_.scheduler.add_health_reason(task->key(), input.node.check_results);
+    }
+    return {[cluster = deferred_snapshot(modules_.state.view()), filter, node = input.node,
              policy = modules_.runtime.config.lb.policy] {
               return planned_vips_response(cluster(), filter, node, policy);
             },
             Cost::listing};
   }
-  DiagnosisInput input{.id = {}, .node = node_findings()};
   if (const lb::Balancer* const balancer = modules_.lb.running_balancer()) {
-    input.vips = with_tasks(filter.select(*balancer));
+    const std::vector<Vip> vips = filter.select(*balancer);
+    if (!request.has_turn && count_backends(*balancer, vips) > kMaxDiagnosedItems) {
+      return Queue::queries;
+    }
+    set_vips(balancer->statuses_of(vips), input);
+    add_check_results(input);
   }
-  return metrics::work_after([this, input, probe = request.text("probe") == "true"] {
-    return complete_vips(input, probe);
-  });
+  return metrics::work_after(
+      [this, input = std::move(input), probe = request.text("probe") == "true"]() mutable {
+        return complete_vips(std::move(input), probe);
+      });
 }
 
 asio::awaitable<Reply> DiagnosisModule::complete_vips(DiagnosisInput input, bool probe) {
   if (probe) co_await probe_and_inspect(&input);
   const lb::Balancer* const balancer = modules_.lb.running_balancer();
+  const Cost cost = std::max(cost_of_diagnosis(input), Cost::some);
   auto build = [all = std::move(input), recount = balancer ? balancer->recount() : nullptr] {
     auto vips =
         convert_all(all.vips, [](const DiagnosisInput::KnownVip& vip) { return vip.status; });
@@ -435,7 +482,7 @@ asio::awaitable<Reply> DiagnosisModule::complete_vips(DiagnosisInput input, bool
     }
     return json_response(reports);
   };
-  co_return Reply{std::move(build)};
+  co_return Reply{std::move(build), cost};
 }
 
 // ---- `muster wait` ----

@@ -41,13 +41,14 @@ class DiagnosisModule final : public Module {
 
  private:
   NodeFindings node_findings() const;
-  std::vector<DiagnosisInput::KnownVip> with_tasks(
-      std::vector<lb::Balancer::VipStatus> statuses) const;
+  void set_vips(std::vector<lb::Balancer::VipStatus> statuses, DiagnosisInput& input) const;
+  void add_check_results(DiagnosisInput& input) const;
   void add_vips(DiagnosisInput& input) const;
   std::optional<DiagnosisInput> local_input(const std::string& name) const;
   void send_local_part(const std::string& argument, const ClusterQueries::Respond& respond) const;
 
   Reply app_reply(const Request& request);
+  Reply unknown_app_reply(const std::string& name) const;
   Reply vips_reply(const Request& request);
   asio::awaitable<Reply> complete_app(DiagnosisInput input, bool probe);
   asio::awaitable<Reply> complete_vips(DiagnosisInput input, bool probe);

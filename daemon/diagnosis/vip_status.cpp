@@ -22,13 +22,19 @@ const char* describe_probe(ProbeResult result) {
   return result == ProbeResult::refused ? "refuses connections" : "does not respond";
 }
 
+decltype(VipLabel::host) host_of(const lb::Balancer::VipStatus& vip) {
+  const bool has_name = !vip.name.empty() && vip.name != to_string(vip.vip.endpoint);
+  if (has_name) return VipName{vip.name};
+  return vip.vip.endpoint.address;
+}
+
 /// Joins a VIP's backends with the tasks that declare it.
 class BackendRows {
  public:
   using Rows = std::vector<std::pair<Reason, api::BackendState>>;
 
   BackendRows(const lb::Balancer::VipStatus& vip, const TaskList& tasks, const NodeFindings& node)
-      : vip_{vip}, node_{node}, label_{vip_label(vip)} {
+      : vip_{vip}, node_{node}, host_{host_of(vip)} {
     rows_.reserve(tasks.size());
     for (const auto& task : tasks) add_task(*task);
     for (const VipBackend& backend : vip.backends) {
@@ -46,7 +52,10 @@ class BackendRows {
   void add_task(const Task& task) {
     is_static_ |= origin_of(task) == Origin::static_vip;
     bool has_endpoint = false;
-    const auto is_this_vip = [this](const VipLabel& label) { return vip_label(label) == label_; };
+    const auto is_this_vip = [this](const VipLabel& label) {
+      return label.port == vip_.vip.endpoint.port && label.protocol == vip_.vip.protocol &&
+             label.host == host_;
+    };
     for (const TaskPort& port : task.ports) {
       if (std::ranges::none_of(port.vips, is_this_vip)) continue;
       for (const Endpoint& endpoint : port.endpoints) {
@@ -146,7 +155,7 @@ class BackendRows {
 
   const lb::Balancer::VipStatus& vip_;
   const NodeFindings& node_;
-  std::string label_;
+  decltype(VipLabel::host) host_;
   bool is_static_ = false;
   std::map<Endpoint, const Task*> unmatched_;
   Rows rows_;

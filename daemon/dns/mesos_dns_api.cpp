@@ -59,10 +59,9 @@ Reply enumerate_reply(const cluster::Table& view, const dns::Server& server) {
   for (const auto& [id, framework] : view.frameworks()) frameworks.push_back(framework);
   auto build = [frameworks = std::move(frameworks), stored = view.list(),
                 suffixes = server.suffixes()] {
-    std::vector<std::shared_ptr<const Task>> tasks;
-    tasks.reserve(stored.size());
-    for (const auto& one : stored) tasks.push_back(std::make_shared<const Task>(one->task()));
-    return HttpResponse{.body = dns::mesos_dns_api::enumerate(frameworks, tasks, suffixes)};
+    const auto task_at = [&stored](std::size_t index) { return stored[index]->task(); };
+    return HttpResponse{
+        .body = dns::mesos_dns_api::enumerate(frameworks, stored.size(), task_at, suffixes)};
   };
   return {std::move(build), Cost::listing};
 }
@@ -111,12 +110,14 @@ void add_mesos_dns_routes(Router& router, const Runtime& runtime, const ClusterS
   };
   router.get("/v1/hosts/", list, lookup);
   router.get("/v1/services/", list, lookup);
-  router.get("/v1/enumerate", list, [&runtime, &state, server](const Request&) {
-    if (!runtime.config.dns.enumerate) return Reply{};
-    return state.is_complete() ? enumerate_reply(state.view(), *server) : not_ready_reply(runtime);
+  router.get("/v1/enumerate", list, [&runtime, &state, server](const Request& request) -> Reply {
+    if (!runtime.config.dns.enumerate) return {};
+    if (!state.is_complete()) return not_ready_reply(runtime);
+    return request.has_turn ? enumerate_reply(state.view(), *server) : Queue::lists;
   });
-  router.get("/v1/axfr", list, [&runtime, server](const Request&) {
-    return runtime.config.dns.enumerate ? axfr_reply(runtime, *server) : Reply{};
+  router.get("/v1/axfr", list, [&runtime, server](const Request& request) -> Reply {
+    if (!runtime.config.dns.enumerate) return {};
+    return request.has_turn ? axfr_reply(runtime, *server) : Queue::lists;
   });
 }
 

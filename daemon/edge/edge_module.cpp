@@ -232,7 +232,7 @@ void EdgeModule::add_health_listener(const Endpoint& endpoint) {
                                .any_host_paths = {kHealthCheckPath}};
   options.allowed_hosts.push_back('.' + runtime_.config.dns.domain);
   auto server = std::make_unique<metrics::HttpServer>(
-      runtime_.control(), runtime_.responses, std::move(options), runtime_.registry,
+      runtime_.control(), runtime_.http_workers(), std::move(options), runtime_.registry,
       [this](const metrics::HttpRequest& request) { return handle_health_request({request}); });
   health_listeners_.push_back({std::move(server), endpoint});
 }
@@ -242,7 +242,7 @@ Reply EdgeModule::handle_health_request(const Request& request) const {
     return text_reply(403, "forbidden: the client is not in edge.internal_networks");
   }
   if (request.path == "/haproxy" && asks_for_csv_statistics(request)) {
-    return haproxy_stats_reply(*edge_, state_.view());
+    return request.has_turn ? haproxy_stats_reply(*edge_, state_.view()) : Queue::lists;
   }
   if (request.path == "/_haproxy_getpids") {
     if (!edge_->status().responsive) return text_reply(503, "HAProxy is not responding");

@@ -25,12 +25,15 @@ class HttpApi final : public Module {
   void add_routes(Router& router) override;
   void start(TaskGroup& tasks) override;
   void reload() override { reloaded_at_ = Clock::now(); }
+  /// Call it after each delta of the cluster.
+  void wake_blocking_queries() const;
 
  private:
   struct Listener {
     std::unique_ptr<metrics::HttpServer> server;
     Endpoint endpoint;
     const char* key;  // in the configuration
+    std::shared_ptr<BlockingQueries> blocking;
   };
 
   void add_listener(const char* key, const Endpoint& endpoint, std::vector<std::string> hosts,

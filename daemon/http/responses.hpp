@@ -5,10 +5,10 @@
 #include <type_traits>
 #include <vector>
 
-#include <boost/json/monotonic_resource.hpp>
 #include <boost/json/value.hpp>
 
 #include "api/json.hpp"
+#include "api/json_text.hpp"
 #include "base/time.hpp"
 #include "metrics/http_server.hpp"
 
@@ -18,27 +18,30 @@ namespace muster::daemon {
 namespace json = boost::json;
 using metrics::Cost;
 using metrics::HttpResponse;
+using metrics::Queue;
 struct Runtime;
 
 /// A handler's result: a function that builds the response, usually on another thread. It must
 /// therefore own copies of its data. An empty Reply means 404.
 using Reply = metrics::Work;
 
-HttpResponse json_response(const json::value& value);
 /// `Document` is a type of api/.
 template <class Document>
 HttpResponse json_response(const Document& document) {
-  json::monotonic_resource arena;
-  return json_response(api::to_json(document, &arena));
+  return {.body = api::JsonText{}.add(document).take()};
 }
 
 /// Like json_response(), for a watchable route. Changes of counters do not end a blocking query.
-HttpResponse list_response(const json::value& value);
+HttpResponse list_response(api::JsonText text);
 template <class Document>
 HttpResponse list_response(const Document& document) {
-  json::monotonic_resource arena;
-  return list_response(api::to_json(document, &arena));
+  return list_response(std::move(api::JsonText{}.add(document)));
 }
+
+/// A response with more tasks or backends is a list. Its handler must first wait for its turn.
+inline constexpr std::size_t kMaxLookupItems = 1'000;
+/// Returns the cost of serializing this many tasks or backends.
+Cost cost_of(std::size_t items);
 
 HttpResponse text_response(std::string body, unsigned status = 200);
 

@@ -28,6 +28,9 @@ struct Request : metrics::HttpRequest {
   }
 };
 
+/// Returns a number that changes whenever a list may have changed. It must be cheap.
+using Revision = std::function<std::uint64_t()>;
+
 struct RouteOptions {
   /// The route responds with 503 until the cluster state is complete.
   bool needs_state = false;
@@ -37,12 +40,16 @@ struct RouteOptions {
   bool mesos_dns = false;
   /// If set, the route matches only requests that have this query parameter.
   const char* parameter = nullptr;
+  /// May return a Revision that covers only the requested list, and changes only with a delta of
+  /// the cluster. Blocking queries then learn of changes at once, and ignore all others.
+  std::function<Revision(const Request&)> revision_of = {};
 };
 
 /// The table of HTTP routes and control socket commands. Handlers run on the control thread.
 class Router {
  public:
-  /// Must be quick: it copies the data that it needs, and leaves serialization to the Reply.
+  /// Must be quick: it copies the data that it needs, and leaves serialization to the Reply. Before
+  /// it copies much, it returns a Queue, unless the request has its turn.
   using Handler = std::function<Reply(const Request&)>;
   struct Route {
     std::string path;

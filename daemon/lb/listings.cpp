@@ -9,6 +9,7 @@
 #include "base/text.hpp"
 #include "daemon/apps/findings.hpp"
 #include "daemon/http/responses.hpp"
+#include "lb/core/vip_table.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -29,6 +30,13 @@ std::string host_and_port(const lb::Balancer::VipStatus& vip) {
   const std::string name = name_of(vip);
   return with_port(name.empty() ? vip.vip.endpoint.address.to_string() : name,
                    vip.vip.endpoint.port);
+}
+
+/// Returns the DNS name and port, or the endpoint of an address VIP.
+std::string full_name_of(const lb::Balancer::VipStatus& vip) {
+  const std::string name = name_of(vip);
+  return name.empty() ? to_string(vip.vip.endpoint)
+                      : with_port(name + std::string{kVipSuffix}, vip.vip.endpoint.port);
 }
 
 api::DirectReturn describe_return_mode(const lb::ReturnMode& mode) {
@@ -68,8 +76,6 @@ bool is_last_resort(const lb::Balancer::VipStatus::B& backend) {
 }
 
 api::Vip describe_vip(const lb::Balancer::VipStatus& vip) {
-  const std::string endpoint = to_string(vip.vip.endpoint);
-  const std::string name = name_of(vip);
   std::vector<api::Backend> backends;
   backends.reserve(vip.backends.size());
   for (const auto& backend : vip.backends) {
@@ -89,11 +95,9 @@ api::Vip describe_vip(const lb::Balancer::VipStatus& vip) {
     if (backend.host_endpoint) backends.back().host_endpoint = to_string(*backend.host_endpoint);
     if (backend.source && !backend.source->empty()) backends.back().source = *backend.source;
   }
-  api::Vip listed{.vip = name.empty()
-                             ? endpoint
-                             : with_port(name + std::string{kVipSuffix}, vip.vip.endpoint.port),
+  api::Vip listed{.vip = full_name_of(vip),
                   .protocol = std::string{to_string(vip.vip.protocol)},
-                  .address = endpoint,
+                  .address = to_string(vip.vip.endpoint),
                   .connections = vip.connections,
                   .quarantined = vip.quarantined,
                   .backend = std::move(backends),
@@ -103,6 +107,17 @@ api::Vip describe_vip(const lb::Balancer::VipStatus& vip) {
   if (!vip.policy_note.empty()) listed.policy_note = std::string{vip.policy_note};
   if (vip.direct_return) listed.direct_return = describe_return_mode(*vip.direct_return);
   return listed;
+}
+
+api::VipSummary summarize_vip(const lb::Balancer::VipStatus& vip) {
+  const auto is_active = [](const auto& backend) { return backend.weight > 0; };
+  return {.vip = full_name_of(vip),
+          .protocol = std::string{to_string(vip.vip.protocol)},
+          .address = to_string(vip.vip.endpoint),
+          .connections = vip.connections,
+          .backends = vip.backends.size(),
+          .active_backends =
+              static_cast<std::uint64_t>(std::ranges::count_if(vip.backends, is_active))};
 }
 
 api::Task describe_task(const Task& task) {
@@ -137,24 +152,29 @@ std::optional<std::size_t> record_limit(std::string_view text) {
 VipFilter::VipFilter(std::string_view text)
     : empty_{text.empty()}, query_{VipQuery::parse(text)}, label_query_{query_} {}
 
-VipFilter::VipFilter(std::string_view text, const cluster::Table& view) : VipFilter{text} {
+VipFilter::VipFilter(std::string_view text, const TaskIndex& index) : VipFilter{text} {
   if (empty_) return;
-  if (view.vips().contains(VipName{query_.host})) min_match_ = VipQuery::Match::exact;
+  if (index.has_vip_name(query_.host)) min_match_ = VipQuery::Match::exact;
   const auto address = IpAddress::parse(query_.host);
-  if (!address) return;
-  for (const auto& [name, vip] : view.vips()) {
-    if (vip->v4 == address || vip->v6 == address) label_query_.host = name.str();
-  }
+  const auto name = address ? index.vip_named_by(*address) : std::nullopt;
+  if (name) label_query_.host = name->str();
 }
 
-std::vector<lb::Balancer::VipStatus> VipFilter::select(const lb::Balancer& balancer) const {
-  if (empty_) return balancer.vips();
-  return balancer.vips([this](const auto& vip) { return matches(vip); }, label_query_.host);
+std::vector<Vip> VipFilter::select(const lb::Balancer& balancer) const {
+  if (empty_) return balancer.known_vips();
+  const lb::VipTable& table = balancer.table();
+  std::vector<Vip> vips = table.vips_of_host(label_query_.host);
+  std::erase_if(vips, [&](const Vip& vip) {
+    return !matches(lb::VipStatus{.name = table.name_of(vip), .vip = vip, .backends = {}});
+  });
+  // Only an address can also belong to a former allocation, or to a VIP that no task declares.
+  const bool is_name = !query_.host.contains(':') && !IpAddress::parse(query_.host);
+  if (is_name || !vips.empty()) return vips;
+  return balancer.known_vips([this](const auto& vip) { return matches(vip); });
 }
 
-StoredTasks VipFilter::candidates(const TaskIndex& index) const {
-  // An allocated address has two kinds of label: its name, and the address itself.
-  return index.vip_candidates(label_query_.host == query_.host ? query_.host : "");
+StoredTasks VipFilter::candidates(const TaskIndex& index, std::size_t limit) const {
+  return index.vip_candidates(query_.host, limit);
 }
 
 bool VipFilter::matches(const VipQuery& query, const std::string& host, Port port,
@@ -184,10 +204,26 @@ bool VipFilter::matches(const Task& task) const {
          std::ranges::any_of(task.ports, [this](const TaskPort& port) { return matches(port); });
 }
 
-StoredTasks TaskFilter::candidates(const TaskIndex& index) const {
-  if (!app.empty()) return index.app_candidates(app);
+std::size_t count_backends(const lb::Balancer& balancer, const std::vector<Vip>& vips) {
+  std::size_t backends = 0;
+  for (const Vip& vip : vips) {
+    backends += std::max<std::size_t>(balancer.table().count_backends(vip), 1);
+  }
+  return backends;
+}
+
+std::size_t count_items(const StoredTasks& tasks) {
+  constexpr std::size_t kBytesPerItem = 100;  // a task with one port
+  std::size_t items = 0;
+  for (const auto& task : tasks)
+    items += std::max<std::size_t>(task->head().size() / kBytesPerItem, 1);
+  return items;
+}
+
+StoredTasks TaskFilter::candidates(const TaskIndex& index, std::size_t limit) const {
+  if (!app.empty()) return index.app_candidates(app, limit);
   if (!id.empty()) return index.with_id(id);
-  return vip.empty() && !node.empty() ? index.on_agent(node) : vip.candidates(index);
+  return node.empty() ? vip.candidates(index, limit) : index.on_agent(node);
 }
 
 bool TaskFilter::matches(const Task& task) const {

@@ -19,6 +19,8 @@
 namespace muster::daemon {
 
 api::Vip describe_vip(const lb::Balancer::VipStatus&);
+/// Needs only what Balancer::brief_statuses_of() sets.
+api::VipSummary summarize_vip(const lb::Balancer::VipStatus&);
 /// Leaves `health_reason` empty.
 api::Task describe_task(const Task&);
 
@@ -42,13 +44,13 @@ class VipFilter {
   explicit VipFilter(std::string_view text);  // empty text selects everything
   /// Also uses the named VIPs of the view: their addresses select tasks, and a name that exists
   /// exactly is not completed with a framework.
-  VipFilter(std::string_view text, const cluster::Table& view);
+  VipFilter(std::string_view text, const TaskIndex& index);
 
   bool empty() const noexcept { return empty_; }
-  /// Returns the matching VIPs. For a VIP that exists, it does not visit the others.
-  std::vector<lb::Balancer::VipStatus> select(const lb::Balancer& balancer) const;
+  /// Returns the matching VIPs. For a name, or for a VIP that exists, it does not visit the others.
+  std::vector<Vip> select(const lb::Balancer& balancer) const;
   /// Returns a superset of the matching tasks, sorted by key.
-  StoredTasks candidates(const TaskIndex& index) const;
+  StoredTasks candidates(const TaskIndex& index, std::size_t limit = TaskIndex::kNoLimit) const;
   bool matches(const lb::Balancer::VipStatus&) const;
   bool matches(const TaskPort&) const;
   bool matches(const Task&) const;
@@ -62,6 +64,12 @@ class VipFilter {
   VipQuery::Match min_match_ = VipQuery::Match::without_framework;
 };
 
+/// Counts the backends of the VIPs, and at least one for each.
+std::size_t count_backends(const lb::Balancer& balancer, const std::vector<Vip>& vips);
+/// Counts each task by the size of its record, and at least once. A task with many ports costs as
+/// much as many tasks.
+std::size_t count_items(const StoredTasks& tasks);
+
 /// The parameters of /v1/tasks. An empty one matches all tasks.
 struct TaskFilter {
   VipFilter vip;
@@ -69,7 +77,7 @@ struct TaskFilter {
   AppName app;
   std::string id;
   /// Returns a superset of the matching tasks, sorted by key, with all that `app` must note.
-  StoredTasks candidates(const TaskIndex& index) const;
+  StoredTasks candidates(const TaskIndex& index, std::size_t limit = TaskIndex::kNoLimit) const;
   bool matches(const Task&) const;
 };
 

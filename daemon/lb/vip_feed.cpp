@@ -12,6 +12,15 @@
 namespace muster::daemon {
 namespace {
 
+/// Decoding a task this often costs less than the memory of all decoded tasks of a large cluster.
+constexpr std::size_t kMaxVipsWithoutSharing = 4;
+
+std::size_t count_vips(const Task& task) {
+  std::size_t count = 0;
+  for (const TaskPort& port : task.ports) count += port.vips.size();
+  return count;
+}
+
 bool is_same(const lb::Balancer::VipStatus& a, const lb::Balancer::VipStatus& b) {
   const auto same = [](const auto& x, const auto& y) {
     return x.endpoint == y.endpoint && x.weight == y.weight && x.rests == y.rests &&
@@ -69,7 +78,7 @@ void VipFeed::index_tasks(const Tasks& tasks) {
   }
 }
 
-void VipFeed::serialize_row(Row& row) {
+void VipFeed::serialize_row(Row& row, DecodedTasks& decoded) {
   boost::json::object text = api::to_json(describe_vip(row.vip)).as_object();
   text.erase("connections");
   for (auto& backend : text.at("backend").as_array()) {
@@ -84,7 +93,12 @@ void VipFeed::serialize_row(Row& row) {
   TaskList tasks;
   tasks.reserve(row.owners.tasks.size());
   for (const auto& stored : row.owners.tasks) {
-    tasks.push_back(std::make_shared<const Task>(stored->task()));
+    if (const auto known = decoded.find(&*stored); known != decoded.end()) {
+      tasks.push_back(known->second);
+      continue;
+    }
+    const auto& task = tasks.emplace_back(std::make_shared<const Task>(stored->task()));
+    if (count_vips(*task) > kMaxVipsWithoutSharing) decoded.emplace(&*stored, task);
   }
   const api::VipReport report = diagnose_vip(row.vip, tasks, {}).report;
   // Most VIPs are healthy, so their rows omit the keys that would only say so.
@@ -99,7 +113,7 @@ void VipFeed::serialize_row(Row& row) {
 }
 
 void VipFeed::update_row(Row& row, lb::Balancer::VipStatus vip, std::uint64_t version,
-                         bool tasks_changed) {
+                         bool tasks_changed, DecodedTasks& decoded) {
   const bool is_new = row.id == 0;
   if (is_new) row.id = ++last_id_;
   if (is_new || vip.connections != row.vip.connections) row.counted = version;
@@ -117,7 +131,7 @@ void VipFeed::update_row(Row& row, lb::Balancer::VipStatus vip, std::uint64_t ve
   }
   if (!changed) return;
   row.changed = version;
-  serialize_row(row);
+  serialize_row(row, decoded);
 }
 
 void VipFeed::update(Vips vips, Tasks tasks) {
@@ -128,11 +142,12 @@ void VipFeed::update(Vips vips, Tasks tasks) {
   }
   const std::uint64_t version = version_ + 1;
   std::map<Vip, Row> before = std::exchange(rows_, {});
+  DecodedTasks decoded;
   for (auto& vip : vips) {
     auto known = before.extract(vip.vip);
     const auto row = known ? rows_.insert(std::move(known)).position
                            : rows_.try_emplace(vip.vip, Row{.vip = vip}).first;
-    update_row(row->second, std::move(vip), version, tasks_changed);
+    update_row(row->second, std::move(vip), version, tasks_changed, decoded);
   }
   for (auto& [vip, row] : before) {
     row.vip.backends.clear();

@@ -7,6 +7,7 @@
 #include <set>
 #include <span>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "base/task.hpp"
@@ -80,11 +81,15 @@ class VipFeed {
     lb::Balancer::VipStatus vip;  // without backends, for filters
   };
 
+  /// The tasks with many VIPs, so that one update decodes each only once.
+  using DecodedTasks = std::unordered_map<const cluster::StoredTask*, std::shared_ptr<const Task>>;
+
   void index_tasks(const Tasks& tasks);
   /// `tasks_changed` is true if the VIP may have other tasks than before.
-  void update_row(Row& row, lb::Balancer::VipStatus vip, std::uint64_t version, bool tasks_changed);
+  void update_row(Row& row, lb::Balancer::VipStatus vip, std::uint64_t version, bool tasks_changed,
+                  DecodedTasks& decoded);
   /// Sets the row's `text` and `rank`.
-  static void serialize_row(Row& row);
+  static void serialize_row(Row& row, DecodedTasks& decoded);
   static std::string serialize_counts(std::span<const Row* const> rows);
 
   std::uint64_t initial_version_;

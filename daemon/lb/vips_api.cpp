@@ -44,16 +44,21 @@ std::uint64_t initial_feed_version() {
   return static_cast<std::uint64_t>(std::chrono::duration_cast<Duration>(now).count());
 }
 
-/// Converts VIP by VIP, so that the whole list never exists both as structs and as a JSON tree.
-HttpResponse vips_response(const VipFeed::Vips& vips, const VipFilter& filter, bool planned) {
-  json::value list(json::array_kind);
+/// Converts VIP by VIP, so that the whole list never exists as structs of api/.
+HttpResponse vips_response(const VipFeed::Vips& vips, bool planned) {
+  constexpr std::size_t kBytesPerRow = 256;  // of a VIP or a backend
+  std::size_t rows = vips.size();
+  for (const auto& vip : vips) rows += vip.backends.size();
+  api::JsonText text;
+  text.reserve(rows * kBytesPerRow);
+  text.open('[');
   for (const auto& vip : vips) {
-    if (!filter.matches(vip)) continue;
     api::Vip entry = describe_vip(vip);
     if (planned) entry.planned = true;
-    list.get_array().push_back(api::to_json(entry));
+    text.add(entry);
   }
-  return list_response(list);
+  text.close(']');
+  return list_response(std::move(text));
 }
 
 }  // namespace
@@ -76,20 +81,37 @@ VipsApi::VipsApi(const ClusterState& state, const lb::Balancer* balancer, lb::Po
       default_policy_{default_policy},
       feed_{initial_feed_version()} {}
 
-VipsApi::Sample VipsApi::take_sample(const VipFilter& filter) const {
+VipsApi::Sample VipsApi::take_sample(const std::vector<Vip>& vips, bool is_brief) const {
   if (balancer_ == nullptr)
     return {.cluster = deferred_snapshot(state_.view()), .default_policy = default_policy_};
-  return {.vips = filter.select(*balancer_), .count_connections = balancer_->recount()};
+  return {.vips = is_brief ? balancer_->brief_statuses_of(vips) : balancer_->statuses_of(vips),
+          .count_connections = balancer_->recount()};
 }
 
 Reply VipsApi::list(const Request& request) const {
-  const VipFilter filter{request.text("vip"), state_.view()};
-  return {[sample = take_sample(filter), filter]() mutable {
-            if (sample.cluster) return vips_response(sample.plan(), filter, true);
-            if (sample.count_connections) sample.count_connections(sample.vips);
-            return vips_response(sample.vips, filter, false);
-          },
-          Cost::listing};
+  const VipFilter filter{request.text("vip"), state_.task_index()};
+  // Without a balancer, even one VIP is planned from all tasks.
+  const bool visits_all = balancer_ == nullptr || filter.empty();
+  Cost cost = visits_all ? cost_of(state_.view().tasks().size()) : Cost::some;
+  if (cost == Cost::listing && !request.has_turn) return Queue::lists;
+  std::vector<Vip> vips;
+  if (balancer_ != nullptr) {
+    vips = filter.select(*balancer_);
+    cost = cost_of(count_backends(*balancer_, vips));
+    if (cost == Cost::listing && !request.has_turn) return Queue::lists;
+  }
+  const bool is_summary = request.text("summary") == "true";
+  auto build = [sample = take_sample(vips, is_summary), filter, is_summary]() mutable {
+    const bool is_planned = sample.cluster != nullptr;
+    if (is_planned) {
+      sample.vips = sample.plan();
+      std::erase_if(sample.vips, [&filter](const auto& vip) { return !filter.matches(vip); });
+    }
+    if (sample.count_connections) sample.count_connections(sample.vips);
+    return is_summary ? list_response(convert_all(sample.vips, summarize_vip))
+                      : vips_response(sample.vips, is_planned);
+  };
+  return {std::move(build), std::max(cost, Cost::some)};  // it may wait for the kernel's counters
 }
 
 /// Returns true if a refresh is due, and then counts it as done.
@@ -107,11 +129,11 @@ bool VipsApi::start_refresh(TimePoint now) {
   return true;
 }
 
-void VipsApi::refresh_feed(const Sample& sample) {
-  VipFeed::Vips vips = sample.vips;
+void VipsApi::refresh_feed(Sample sample) {
+  VipFeed::Vips vips = std::move(sample.vips);
   if (sample.count_connections) sample.count_connections(vips);
   const TimePoint started = Clock::now();
-  feed_.update(sample.cluster ? sample.plan() : std::move(vips), sample.tasks);
+  feed_.update(sample.cluster ? sample.plan() : std::move(vips), std::move(sample.tasks));
   cache_.clear();
   refresh_cost_ = sample.cost + std::chrono::ceil<Duration>(Clock::now() - started);
 }
@@ -137,16 +159,18 @@ Reply VipsApi::changes(const Request& request) {
   if (!since) return text_reply(400, "since: expected a number, 0 for everything");
   if (!open) return text_reply(400, "open: expected up to 20 VIP IDs, like 3,17");
   if (!first && request.has("first")) return text_reply(400, "first: expected a number of VIPs");
+  if (!request.has_turn) return Queue::lists;  // the feed belongs to the thread of the lists
   std::shared_ptr<Sample> sample;
   if (const TimePoint now = Clock::now(); start_refresh(now)) {
-    sample = std::make_shared<Sample>(take_sample(VipFilter{""}));
+    const auto vips = balancer_ == nullptr ? std::vector<Vip>{} : balancer_->known_vips();
+    sample = std::make_shared<Sample>(take_sample(vips, false));
     sample->tasks = state_.view().list();
     sample->cost = std::chrono::ceil<Duration>(Clock::now() - now);
   }
   Selection selection{*since, first.value_or(0), *open,
-                      VipFilter{request.text("vip"), state_.view()}};
+                      VipFilter{request.text("vip"), state_.task_index()}};
   return {[this, sample = std::move(sample), selection = std::move(selection)] {
-            if (sample) refresh_feed(*sample);
+            if (sample) refresh_feed(std::move(*sample));
             if (feed_.is_loaded()) return feed_response(selection);
             return text_response("the VIP list is still loading; retry the request\n", 503);
           },

@@ -7,6 +7,7 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "daemon/http/router.hpp"
 #include "daemon/lb/vip_feed.hpp"
@@ -36,9 +37,9 @@ class VipsApi {
     VipFilter filter;
   };
 
-  Sample take_sample(const VipFilter& filter) const;
+  Sample take_sample(const std::vector<Vip>& vips, bool is_brief) const;
   bool start_refresh(TimePoint now);
-  void refresh_feed(const Sample& sample);
+  void refresh_feed(Sample sample);
   HttpResponse feed_response(const Selection& selection);
 
   const ClusterState& state_;
@@ -51,7 +52,7 @@ class VipsApi {
   TimePoint changed_at_{};
   TimePoint refreshed_at_{};
 
-  // The response thread owns these members.
+  // The thread of the lists owns these members.
   VipFeed feed_;
   std::map<std::pair<std::uint64_t, std::size_t>, HttpResponse> cache_;  // by `since` and `first`
 };

@@ -380,35 +380,28 @@ std::optional<std::size_t> MarathonModule::configured_instances(
   return total;
 }
 
-std::map<TaskKey, std::string> MarathonModule::health_reasons() const {
-  const std::int64_t now = current_unix_time();
-  std::map<TaskKey, std::string> reasons;
-  for (const auto& [key, since] : gate_.held()) {
-    reasons.emplace(key, "waiting for Marathon to report the task");
+std::string MarathonModule::health_reason(const TaskKey& key) const {
+  if (gate_.held().contains(key)) return "waiting for Marathon to report the task";
+  const auto marathon = checks_.marathons().find(key.framework);
+  if (marathon == checks_.marathons().end() || !marathon->second.results_valid) return {};
+  const auto found = marathon->second.impaired.find(key.task);
+  if (found == marathon->second.impaired.end()) return {};
+  const CheckedTask& task = found->second;
+  const std::optional<std::string_view> cause = marathon::failure_cause(task);
+  if (!cause) return task.health == Health::pending ? describe_wait(task.cause) : std::string{};
+  if (cause->starts_with(kGracePeriodCause)) {
+    return "Marathon health check is failing, still in its grace period";
   }
-  for (const auto& [framework, marathon] : checks_.marathons()) {
-    if (!marathon.results_valid) continue;
-    for (const auto& [id, task] : marathon.tasks) {
-      const std::optional<std::string_view> cause = marathon::failure_cause(task);
-      if (!cause) {
-        if (task.health == Health::pending) reasons.emplace(task.key, describe_wait(task.cause));
-      } else if (cause->starts_with(kGracePeriodCause)) {
-        reasons.emplace(task.key, "Marathon health check is failing, still in its grace period");
-      } else {
-        const auto ago = std::max<std::int64_t>(now - task.since_seconds, 0);
-        reasons.emplace(task.key, "Marathon health check failed " + std::to_string(ago) + " s ago" +
-                                      reason_suffix(std::string{*cause}));
-      }
-    }
-  }
-  return reasons;
+  const auto ago = std::max<std::int64_t>(current_unix_time() - task.since_seconds, 0);
+  return "Marathon health check failed " + std::to_string(ago) + " s ago" +
+         reason_suffix(std::string{*cause});
 }
 
 std::set<TaskKey> MarathonModule::canceled_tasks() const {
   std::set<TaskKey> tasks;
   for (const auto& [framework, marathon] : checks_.marathons()) {
     if (!marathon.results_valid) continue;
-    for (const auto& [id, task] : marathon.tasks) {
+    for (const auto& [id, task] : marathon.impaired) {
       if (task.cause == kCanceledCause) tasks.insert(task.key);
     }
   }

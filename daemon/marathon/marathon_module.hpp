@@ -54,7 +54,7 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
     return client_ == nullptr ? discovery_->clients().unqueued_apps() : client_->unqueued_apps();
   }
   bool has_app_list(const FrameworkId& framework) const override;
-  std::map<TaskKey, std::string> health_reasons() const override;
+  std::string health_reason(const TaskKey& key) const override;
   std::set<TaskKey> canceled_tasks() const override;
   std::optional<std::size_t> configured_instances(
       std::span<const std::shared_ptr<const Task>> tasks) const override;

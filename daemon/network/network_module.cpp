@@ -529,9 +529,8 @@ void NetworkModule::write_files() {
 void NetworkModule::add_routes(Router& router) {
   router.get("/v1/networks", {.watchable = true}, [this](const Request&) {
     return Reply{[status = network_status(state_), problems = network_problems(state_)] {
-                   return list_response(describe_networks(status, problems));
-                 },
-                 Cost::listing};
+      return list_response(describe_networks(status, problems));
+    }};
   });
 }
 

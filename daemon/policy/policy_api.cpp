@@ -75,7 +75,7 @@ HttpResponse policy_response(const NodeResponses& responses, const std::string& 
   }
   api::Policy policy = merge_policy_parts(parts);
   policy.unheard = silent_policy_nodes(responses);
-  if (app.empty()) return json_response(api::to_json(policy));
+  if (app.empty()) return json_response(policy);
   if (policy.apps.empty()) {
     return text_response("no protected app is named " + in_quotes(app) +
                              "; to observe an app, give its network the labels "
@@ -83,7 +83,7 @@ HttpResponse policy_response(const NodeResponses& responses, const std::string& 
                          404);
   }
   suggest_allow_label(policy);
-  return json_response(api::to_json(policy));
+  return json_response(policy);
 }
 
 HttpResponse verdicts_response(const NodeResponses& responses,
@@ -124,7 +124,7 @@ HttpResponse verdicts_response(const NodeResponses& responses,
         {to_string(destinations.front()), "", "unknown",
          "skipped " + plural(skipped_callers, "more instance") + " of the caller"});
   }
-  return json_response(api::to_json(all));
+  return json_response(all);
 }
 
 /// The format is `tcp a=ADDRESS n=AGENT d=ENDPOINT v=VIP`, in which keys may repeat.
@@ -179,7 +179,11 @@ using PolicyRenderer = std::function<HttpResponse(const NodeResponses&)>;
 asio::awaitable<Reply> run_policy_query(ClusterQueries* queries, ClusterQueries::Query query,
                                         PolicyRenderer render) {
   const ClusterQueries::Responses responses = co_await queries->run(std::move(query));
-  co_return Reply{[responses, render] { return render(*responses); }, Cost::listing};
+  constexpr std::size_t kBytesPerRow = 200;
+  std::size_t bytes = 0;
+  for (const NodeResponse& node : *responses) bytes += node.text.size();
+  co_return Reply{[responses, render] { return render(*responses); },
+                  cost_of(bytes / kBytesPerRow)};
 }
 
 Reply query_policy(ClusterQueries& queries, const char* topic, const std::string& argument,

@@ -88,23 +88,37 @@ TaskLocation locate_task(const Task& task, const VipFilter& vip) {
   return location;
 }
 
-/// Returns a superset of the selected tasks.
-StoredTasks candidate_tasks(const ClusterState& state, const TaskSelector& selector) {
-  const TaskIndex& index = state.task_index();
-  if (selector.ids.empty()) {
-    return selector.app.empty() ? selector.vip.candidates(index)
-                                : index.app_candidates(selector.app);
-  }
+/// Returns the tasks that may have taken over the endpoints of a task that has ended.
+StoredTasks possible_successors(const TaskIndex& index, const TaskLocation& ended,
+                                std::size_t limit) {
   StoredTasks tasks;
-  for (const std::string& id : selector.ids) {
-    const StoredTasks found = index.with_id(id);
-    // Any other task may have taken over the endpoints of a task that has ended.
-    if (found.empty()) return state.view().list();
-    tasks.insert(tasks.end(), found.begin(), found.end());
+  std::set<IpAddress> addresses;
+  for (const Endpoint& endpoint : ended.endpoints) addresses.insert(endpoint.address);
+  for (const IpAddress& address : addresses) {
+    // The address of a container can move to any node.
+    if (!std::ranges::contains(ended.agent_addresses, address)) return index.all(limit);
+    tasks.append_range(index.on_agent(address.to_string()));
   }
-  // The order decides which task owns a shared endpoint.
-  std::ranges::sort(tasks, {}, [](const auto& stored) { return key_of(stored->task()); });
   return tasks;
+}
+
+/// Returns a superset of the selected tasks, or any more than `limit` tasks.
+StoredTasks candidate_tasks(const TaskIndex& index, const RecentTasks& recent,
+                            const TaskSelector& selector, std::size_t limit) {
+  if (selector.ids.empty()) {
+    return selector.app.empty() ? selector.vip.candidates(index, limit)
+                                : index.app_candidates(selector.app, limit);
+  }
+  std::map<TaskKey, cluster::StoredTask::Ptr> tasks;  // the order decides who owns an endpoint
+  for (const std::string& id : selector.ids) {
+    StoredTasks found = index.with_id(id);
+    if (const TaskLocation* const ended = found.empty() ? recent.find(id) : nullptr) {
+      found = possible_successors(index, *ended, limit);
+    }
+    if (found.size() > kMaxLookupItems) return index.all(limit);
+    for (auto& task : found) tasks.emplace(task->key(), std::move(task));
+  }
+  return convert_all(tasks, [](const auto& entry) { return entry.second; });
 }
 
 SelectedBackends select_backends(const StoredTasks& tasks, TaskSelector selector) {
@@ -204,12 +218,13 @@ api::Connections sum_connections(const SelectedBackends& selected,
 }
 
 asio::awaitable<Reply> query_connections(const QueryModule::Dependencies* modules,
-                                         std::shared_ptr<RecentTasks> recent,
-                                         TaskSelector selector) {
-  auto select = [tasks = candidate_tasks(modules->state, selector), selector] {
+                                         std::shared_ptr<RecentTasks> recent, TaskSelector selector,
+                                         StoredTasks candidates) {
+  asio::thread_pool& pool = modules->runtime.http_workers().of(cost_of(count_items(candidates)));
+  auto select = [tasks = std::move(candidates), selector] {
     return select_backends(tasks, selector);
   };
-  auto selecting = on_worker<SelectedBackends>(modules->runtime.responses, std::move(select));
+  auto selecting = on_worker<SelectedBackends>(pool, std::move(select));
   SelectedBackends selected = co_await std::move(selecting);
   BackendOwners& owners = selected.owners;
   for (auto& [id, location] : selected.by_id) recent->add(id, std::move(location));
@@ -245,7 +260,7 @@ asio::awaitable<Reply> query_connections(const QueryModule::Dependencies* module
 Reply connections_reply(const QueryModule::Dependencies& modules,
                         const std::shared_ptr<RecentTasks>& recent, const Request& request) {
   TaskSelector selector{modules.scheduler.parse_app(request.text("app")),
-                        VipFilter{request.text("vip"), modules.state.view()},
+                        VipFilter{request.text("vip"), modules.state.task_index()},
                         {}};
   const std::string ids = request.text("task");
   for (const auto& id : split(ids, ",")) selector.ids.emplace(id);
@@ -253,8 +268,12 @@ Reply connections_reply(const QueryModule::Dependencies& modules,
     return text_reply(400,
                       "missing parameter: specify ?vip=web.marathon:80, ?app=web or ?task=ID,ID");
   }
-  return metrics::work_after(
-      [&modules, recent, selector] { return query_connections(&modules, recent, selector); });
+  StoredTasks tasks = candidate_tasks(modules.state.task_index(), *recent, selector,
+                                      request.has_turn ? TaskIndex::kNoLimit : kMaxLookupItems);
+  if (!request.has_turn && count_items(tasks) > kMaxLookupItems) return Queue::queries;
+  return metrics::work_after([&modules, recent, selector, tasks = std::move(tasks)]() mutable {
+    return query_connections(&modules, recent, selector, std::move(tasks));
+  });
 }
 
 }  // namespace

@@ -1,13 +1,11 @@
 // /v1/prometheus: the ports of the Mesos tasks, in the format of Prometheus's HTTP service
 // discovery.
 
-#include <array>
 #include <string>
 #include <string_view>
 #include <utility>
 
-#include <boost/json/serialize.hpp>
-
+#include "base/json/writer.hpp"
 #include "base/task_identity.hpp"
 #include "base/task_origin.hpp"
 #include "daemon/http/router.hpp"
@@ -18,36 +16,20 @@
 namespace muster::daemon {
 namespace {
 
-void append_label(std::string& out, std::string_view name, std::string_view value) {
-  out.append("\"__meta_muster_").append(name).append("\":");
-  out += json::serialize(json::string_view{value});
+void write_labels(const Task& task, const TaskPort& port, JsonWriter& json) {
+  json.key("__meta_muster_app").text(app_id_of(task));
+  json.key("__meta_muster_task").text(task.id.str());
+  json.key("__meta_muster_framework").text(task.framework_name);
+  json.key("__meta_muster_agent")
+      .text(task.agent_addresses.empty() ? "" : task.agent_addresses.front().to_string());
+  json.key("__meta_muster_zone").text(task.agent_zone);
+  json.key("__meta_muster_health").text(to_string(health_of(task)));
+  json.key("__meta_muster_port_name").text(port.name);
 }
 
-/// Returns the labels that all ports of the task have, each followed by a comma.
-std::string task_labels(const Task& task) {
-  const std::string app = app_id_of(task);
-  const std::string agent =
-      task.agent_addresses.empty() ? std::string{} : task.agent_addresses.front().to_string();
-  const std::array<std::pair<std::string_view, std::string_view>, 6> labels{{
-      {"app", app},
-      {"task", task.id.str()},
-      {"framework", task.framework_name},
-      {"agent", agent},
-      {"zone", task.agent_zone},
-      {"health", to_string(health_of(task))},
-  }};
-  std::string text;
-  for (const auto& [name, value] : labels) {
-    append_label(text, name, value);
-    text += ',';
-  }
-  return text;
-}
-
-void append_target_groups(const Task& task, const std::string& port_name, std::string& body) {
+void write_target_groups(const Task& task, const std::string& port_name, JsonWriter& json) {
   if (!is_from_mesos(task)) return;
   if (task.state != TaskState::running && task.state != TaskState::killing) return;
-  std::string labels;
   const TaskPort* previous = nullptr;
   for (const TaskPort& port : task.ports) {
     if (port.protocol == "udp" || port.endpoints.empty()) continue;
@@ -57,13 +39,11 @@ void append_target_groups(const Task& task, const std::string& port_name, std::s
       continue;
     }
     previous = &port;
-    if (labels.empty()) labels = task_labels(task);
-    if (body.size() > 1) body += ",\n";
     // The endpoints are sorted, and IPv4 comes first.
-    body.append(R"({"targets":[")").append(to_string(port.endpoints.front()));
-    body.append(R"("],"labels":{)").append(labels);
-    append_label(body, "port_name", port.name);
-    body += "}}";
+    json.next_line().open('{').key("targets").open('[').text(to_string(port.endpoints.front()));
+    json.close(']').key("labels").open('{');
+    write_labels(task, port, json);
+    json.close('}').close('}');
   }
 }
 
@@ -72,16 +52,20 @@ void append_target_groups(const Task& task, const std::string& port_name, std::s
 void add_prometheus_route(Router& router, const QueryModule::Dependencies& modules) {
   const auto list_targets = [&modules](const Request& request) -> Reply {
     TaskFilter filter = parse_task_filter(request, modules);
-    StoredTasks candidates = filter.candidates(modules.state.task_index());
-    return {[tasks = std::move(candidates), filter = std::move(filter),
-             port_name = request.text("port")] {
-              std::string body = "[";
-              for_each_match(tasks, filter, [&](const Task& task) {
-                append_target_groups(task, port_name, body);
-              });
-              return HttpResponse{.body = std::move(body) + "]\n"};
-            },
-            Cost::listing};
+    auto candidates = admitted_candidates(request, filter, modules.state.task_index());
+    if (!candidates) return Queue::lists;
+    const Cost cost = cost_of(count_items(*candidates));
+    auto build = [tasks = std::move(*candidates), filter = std::move(filter),
+                  port_name = request.text("port")] {
+      constexpr std::size_t kBytesPerTask = 400;
+      JsonWriter json;
+      json.reserve(tasks.size() * kBytesPerTask);
+      json.open('[');
+      for_each_match(tasks, filter,
+                     [&](const Task& task) { write_target_groups(task, port_name, json); });
+      return HttpResponse{.body = json.close(']').take()};
+    };
+    return {std::move(build), cost};
   };
   router.get("/v1/prometheus", {.needs_state = true}, list_targets);
 }

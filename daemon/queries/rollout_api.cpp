@@ -183,6 +183,10 @@ Reply rollout_reply(const QueryModule::Dependencies& modules, const Request& req
   if ((request.has("instances") && !instances) || (request.has("since") && since < 0)) {
     return text_reply(400, "instances, since: expected numbers");
   }
+  if (!request.has_turn &&
+      is_large_app(modules.state.task_index(), modules.lb.running_balancer(), AppName{app})) {
+    return Queue::queries;
+  }
   const AppTasks selected = of_framework(tasks_named(modules, app), framework);
   const AppTasks tasks = counted_tasks(selected, instances);
   RolloutGoal goal{.instances = instances,

@@ -1,7 +1,7 @@
 #include "daemon/queries/task_index.hpp"
 
 #include <algorithm>
-#include <set>
+#include <variant>
 
 #include "base/app.hpp"
 #include "base/hash.hpp"
@@ -10,6 +10,8 @@
 
 namespace muster::daemon {
 namespace {
+
+using TaskEntries = std::vector<const cluster::Table::TaskRows::value_type*>;
 
 /// Ignores the letter case, the separators and the order of the words, so that all forms of a name
 /// have one hash: `/shop/web`, `shop_web` and `web.shop`. A name without words has the hash 0.
@@ -26,22 +28,34 @@ std::uint64_t name_hash(std::string_view name) {
   return sum + word;
 }
 
-/// Ignores the framework and the port, which a query may omit or append.
-std::uint64_t vip_host_hash(std::string_view host) {
-  return name_hash(host.substr(0, host.find_first_of(".:")));
+/// Ignores the framework, which a query may omit.
+std::uint64_t vip_name_hash(std::string_view name) {
+  return name_hash(name.substr(0, name.find('.')));
 }
 
-/// Hashes everything that AppName and VipFilter compare. A task usually has one or two hashes.
+/// Hashes everything that a search compares. A task usually has one or two hashes.
 std::vector<std::uint64_t> name_hashes(const Task& task) {
   std::vector<std::uint64_t> hashes{name_hash(task.name), name_hash(task.discovery_name),
                                     name_hash(task_prefix(task.id)), name_hash(app_id_of(task))};
   for (const TaskPort& port : task.ports) {
-    for (const VipLabel& label : port.vips) hashes.push_back(vip_host_hash(host_text(label)));
+    for (const VipLabel& label : port.vips) {
+      const auto* const name = std::get_if<VipName>(&label.host);
+      hashes.push_back(name != nullptr ? vip_name_hash(name->str()) : fnv1a64(host_text(label)));
+    }
   }
+  for (const std::string_view host : virtual_hosts_of(task)) hashes.push_back(name_hash(host));
   std::ranges::sort(hashes);
   hashes.erase(std::unique(hashes.begin(), hashes.end()), hashes.end());
-  std::erase(hashes, 0U);
   return hashes;
+}
+
+/// Hashes the start of the ID that the tasks of the app share. Random IDs have no such prefix, and
+/// get one range each.
+std::uint64_t prefix_hash(const Task& task) {
+  const std::string_view id = task.id.str();
+  if (const std::string_view prefix = task_prefix(task.id); !prefix.empty()) return fnv1a64(prefix);
+  const std::size_t name = task.name.empty() ? std::string_view::npos : id.find(task.name);
+  return fnv1a64(name == std::string_view::npos ? id : id.substr(0, name + task.name.size()));
 }
 
 bool has_udp_vip(const Task& task) {
@@ -50,19 +64,55 @@ bool has_udp_vip(const Task& task) {
   });
 }
 
+StoredTasks tasks_of(TaskEntries entries, bool is_sorted) {
+  if (!is_sorted) {
+    std::ranges::sort(entries, [](const auto* a, const auto* b) { return a->first < b->first; });
+    entries.erase(std::unique(entries.begin(), entries.end()), entries.end());
+  }
+  StoredTasks tasks;
+  tasks.reserve(entries.size());
+  for (const auto* entry : entries) tasks.push_back(entry->second.value);
+  return tasks;
+}
+
 }  // namespace
+
+std::vector<std::string_view> virtual_hosts_of(const Task& task) {
+  std::vector<std::string_view> hosts;
+  for (const auto& [name, value] : task.app ? task.app->labels : *task.edge_labels) {
+    if (name.ends_with("_VHOST")) hosts.append_range(split(value, ", \t"));
+  }
+  return hosts;
+}
 
 void TaskIndex::apply(const ClusterDelta& delta) {
   for (const auto& [before, after] : delta.tasks) {
     if (after != nullptr) add(*after);
     if (before != nullptr) remove(*before);
   }
+  for (const auto& [before, after] : delta.agents) {
+    if (before != nullptr) {
+      for (const IpAddress& address : before->addresses) agents_.erase({address, before->id});
+    }
+    if (after != nullptr) {
+      for (const IpAddress& address : after->addresses) agents_.emplace(address, after->id);
+    }
+  }
+  for (const auto& [before, after] : delta.vips) {
+    for (const auto family : {&VipAllocation::v4, &VipAllocation::v6}) {
+      if (before != nullptr && (*before).*family) vips_.erase({*((*before).*family), before->name});
+      if (after != nullptr && (*after).*family) vips_.emplace(*((*after).*family), after->name);
+    }
+  }
 }
 
 void TaskIndex::add(const Task& task) {
   if (has_udp_vip(task)) ++udp_backends_;
+  const std::uint64_t prefix = prefix_hash(task);
   for (const std::uint64_t hash : name_hashes(task)) {
-    IdRange& range = ranges_[{hash, task.framework_id}];
+    if (hash == 0) continue;
+    ++revisions_[hash % kRevisions];
+    IdRange& range = ranges_[{hash, task.framework_id, prefix}];
     if (range.tasks++ == 0 || task.id < range.first) range.first = task.id;
     if (task.id > range.last) range.last = task.id;
   }
@@ -70,32 +120,66 @@ void TaskIndex::add(const Task& task) {
 
 void TaskIndex::remove(const Task& task) {
   if (has_udp_vip(task)) --udp_backends_;
+  const std::uint64_t prefix = prefix_hash(task);
   for (const std::uint64_t hash : name_hashes(task)) {
-    const auto range = ranges_.find({hash, task.framework_id});
-    if (range != ranges_.end() && --range->second.tasks == 0) ranges_.erase(range);
+    const auto range = ranges_.find({hash, task.framework_id, prefix});
+    if (range == ranges_.end()) continue;
+    ++revisions_[hash % kRevisions];
+    if (--range->second.tasks == 0) ranges_.erase(range);
   }
 }
 
-StoredTasks TaskIndex::candidates(std::uint64_t hash) const {
-  if (hash == 0) return view_.list();
+StoredTasks TaskIndex::all(std::size_t limit) const {
+  if (view_.tasks().size() <= limit) return view_.list();
   StoredTasks tasks;
-  for (auto entry = ranges_.lower_bound({hash, {}});
-       entry != ranges_.end() && entry->first.first == hash; ++entry) {
-    const FrameworkId& framework = entry->first.second;
-    const auto end = view_.rows().upper_bound({framework, entry->second.last});
-    for (auto row = view_.rows().lower_bound({framework, entry->second.first}); row != end; ++row) {
-      if (row->second.visible) tasks.push_back(row->second.value);
-    }
+  for (auto row = view_.rows().begin(); tasks.size() <= limit; ++row) {
+    if (row->second.visible) tasks.push_back(row->second.value);
   }
   return tasks;
 }
 
-StoredTasks TaskIndex::app_candidates(const AppName& name) const {
-  return candidates(name_hash(name.prefix()));
+StoredTasks TaskIndex::candidates(std::span<const std::uint64_t> hashes, std::size_t limit) const {
+  // Finding a range costs about as much as visiting this many rows in order.
+  constexpr std::size_t kRowsPerRange = 16;
+  constexpr std::size_t kFewRanges = 1'000;
+  const cluster::Table::TaskRows& rows = view_.rows();
+  TaskEntries entries;
+  std::size_t ranges = 0;
+  for (const std::uint64_t hash : hashes) {
+    if (hash == 0) return all(limit);
+    for (auto entry = ranges_.lower_bound({hash, {}, 0});
+         entry != ranges_.end() && std::get<0>(entry->first) == hash; ++entry) {
+      if (++ranges > std::max(kFewRanges, rows.size() / kRowsPerRange)) return all(limit);
+      const TaskKey last{std::get<FrameworkId>(entry->first), entry->second.last};
+      for (auto row = rows.lower_bound({last.framework, entry->second.first});
+           row != rows.end() && row->first <= last; ++row) {
+        if (row->second.visible) entries.push_back(&*row);
+        // Duplicates stay, so that the size shows that the result is incomplete.
+        if (entries.size() > limit) return tasks_of(std::move(entries), true);
+      }
+    }
+  }
+  return tasks_of(std::move(entries), ranges <= 1);
 }
 
-StoredTasks TaskIndex::vip_candidates(std::string_view host) const {
-  return candidates(vip_host_hash(host));
+StoredTasks TaskIndex::app_candidates(const AppName& name, std::size_t limit) const {
+  return candidates(std::array{name_hash(name.prefix())}, limit);
+}
+
+StoredTasks TaskIndex::vip_candidates(std::string_view host, std::size_t limit) const {
+  std::vector<std::uint64_t> hashes{vip_name_hash(host), fnv1a64(host)};
+  // A query may append the port to an IPv6 address without brackets.
+  if (host.contains(':')) hashes.push_back(fnv1a64(host.substr(0, host.rfind(':'))));
+  const auto address = IpAddress::parse(host);
+  if (const auto name = address ? vip_named_by(*address) : std::nullopt) {
+    hashes.push_back(vip_name_hash(name->str()));
+  }
+  return candidates(hashes, limit);
+}
+
+StoredTasks TaskIndex::virtual_host_candidates(std::string_view host) const {
+  const std::uint64_t hash = name_hash(host);
+  return hash == 0 ? StoredTasks{} : candidates(std::array{hash}, kNoLimit);
 }
 
 StoredTasks TaskIndex::with_id(const std::string& id) const {
@@ -110,15 +194,34 @@ StoredTasks TaskIndex::with_id(const std::string& id) const {
 
 StoredTasks TaskIndex::on_agent(const std::string& id_or_address) const {
   std::set<AgentId> agents{AgentId{id_or_address}};
-  const auto address = IpAddress::parse(id_or_address);
-  for (const auto& [id, agent] : view_.agents()) {
-    if (std::ranges::count(agent->addresses, address) > 0) agents.insert(id);
+  if (const auto address = IpAddress::parse(id_or_address)) {
+    for (auto entry = agents_.lower_bound({*address, {}});
+         entry != agents_.end() && entry->first == *address; ++entry) {
+      agents.insert(entry->second);
+    }
   }
-  StoredTasks tasks;
-  for (const auto& [key, row] : view_.rows()) {
-    if (row.visible && agents.contains(*row.agent)) tasks.push_back(row.value);
+  TaskEntries entries;
+  std::size_t used_agents = 0;
+  for (const AgentId& agent : agents) {
+    const auto rows = view_.rows_of(agent);
+    used_agents += rows.empty() ? 0U : 1U;
+    for (const auto* entry : rows) {
+      if (entry->second.visible) entries.push_back(entry);
+    }
   }
-  return tasks;
+  return tasks_of(std::move(entries), used_agents <= 1);
+}
+
+std::optional<VipName> TaskIndex::vip_named_by(const IpAddress& address) const {
+  const auto entry = vips_.lower_bound({address, {}});
+  if (entry == vips_.end() || entry->first != address) return std::nullopt;
+  return entry->second;
+}
+
+std::function<std::uint64_t()> TaskIndex::revision_of(const AppName& name) const {
+  const std::uint64_t hash = name_hash(name.prefix());
+  if (hash == 0) return nullptr;
+  return [&revision = revisions_[hash % kRevisions]] { return revision; };
 }
 
 }  // namespace muster::daemon

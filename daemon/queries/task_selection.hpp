@@ -3,6 +3,7 @@
 // The task filters that /v1/tasks and /v1/prometheus share.
 
 #include <functional>
+#include <optional>
 
 #include "daemon/http/router.hpp"
 #include "daemon/lb/listings.hpp"
@@ -14,10 +15,20 @@ namespace muster::daemon {
 
 inline TaskFilter parse_task_filter(const Request& request,
                                     const QueryModule::Dependencies& modules) {
-  return {.vip = VipFilter{request.text("vip"), modules.state.view()},
+  return {.vip = VipFilter{request.text("vip"), modules.state.task_index()},
           .node = request.text("node"),
           .app = modules.scheduler.parse_app(request.text("app")),
           .id = request.text("id")};
+}
+
+/// Returns nothing if the candidates are too many for a lookup, and the request lacks its turn.
+inline std::optional<StoredTasks> admitted_candidates(const Request& request,
+                                                      const TaskFilter& filter,
+                                                      const TaskIndex& index) {
+  if (request.has_turn) return filter.candidates(index);
+  StoredTasks tasks = filter.candidates(index, kMaxLookupItems);
+  if (count_items(tasks) > kMaxLookupItems) return std::nullopt;
+  return tasks;
 }
 
 /// Calls `visit` with each matching task. `candidates` come from TaskFilter::candidates().

@@ -1,14 +1,9 @@
 // /v1/tasks: the tasks of the cluster.
 
-#include <array>
-#include <functional>
 #include <limits>
-#include <string_view>
+#include <map>
+#include <string>
 
-#include <boost/json/monotonic_resource.hpp>
-#include <boost/json/serialize.hpp>
-
-#include "base/hash.hpp"
 #include "base/text.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/lb/listings.hpp"
@@ -20,12 +15,6 @@
 namespace muster::daemon {
 namespace {
 
-std::string serialize_task(const api::Task& task) {
-  std::array<unsigned char, 4096> buffer;  // holds the JSON tree of a typical task
-  json::monotonic_resource memory{buffer.data(), buffer.size()};
-  return json::serialize(api::to_json(task, &memory));
-}
-
 /// Selects tasks by a part of their ID.
 struct TaskSearch {
   std::string text;  // in lower case; empty text matches all tasks
@@ -36,29 +25,26 @@ struct TaskSearch {
   }
 };
 
-/// Serializes task by task, because a JSON tree of 100,000 tasks is many times larger than its
-/// text.
 HttpResponse tasks_response(const StoredTasks& tasks, const TaskFilter& filter,
                             const TaskSearch& search,
                             const std::map<TaskKey, std::string>& health_reasons) {
-  std::string body = "[";
-  std::uint64_t hash = 0;
+  constexpr std::size_t kBytesPerTask = 800;
+  api::JsonText text;
+  text.reserve(std::min(tasks.size(), search.limit) * kBytesPerTask);
+  text.open('[');
   std::size_t listed = 0;
   const auto append = [&](const Task& task) {
-    if (listed++ > 0) body += ",\n";
+    ++listed;
     api::Task entry = describe_task(task);
-    const std::size_t begin = body.size();
-    body += serialize_task(entry);
-    hash = mix(hash, std::hash<std::string_view>{}(std::string_view{body}.substr(begin)));
-    // The reason is not hashed, because it contains an age that changes every second.
     const auto reason = health_reasons.find(key_of(task));
-    if (reason == health_reasons.end()) return;
-    entry.health_reason = reason->second;
-    body.replace(begin, std::string::npos, serialize_task(entry));
+    if (reason != health_reasons.end()) entry.health_reason = reason->second;
+    text.next_line();
+    text.add(entry);
   };
   for_each_match(tasks, filter, append,
                  [&](const TaskId& id) { return listed < search.limit && search.matches(id); });
-  return {.body = std::move(body) + "]\n", .content = hash};
+  text.close(']');
+  return list_response(std::move(text));
 }
 
 }  // namespace
@@ -72,14 +58,22 @@ void add_tasks_route(Router& router, const QueryModule::Dependencies& modules) {
       search.limit = *limit;
     }
     TaskFilter filter = parse_task_filter(request, modules);
-    StoredTasks candidates = filter.candidates(modules.state.task_index());
-    return cacheable({[tasks = std::move(candidates), filter = std::move(filter), search,
-                       reasons = modules.scheduler.health_reasons()] {
-                        return tasks_response(tasks, filter, search, reasons);
-                      },
-                      Cost::listing});
+    auto candidates = admitted_candidates(request, filter, modules.state.task_index());
+    if (!candidates) return Queue::lists;
+    std::map<TaskKey, std::string> reasons;
+    for (const auto& task : *candidates) modules.scheduler.add_health_reason(task->key(), reasons);
+    const Cost cost = cost_of(count_items(*candidates));
+    auto build = [tasks = std::move(*candidates), filter = std::move(filter), search,
+                  reasons = std::move(reasons)] {
+      return tasks_response(tasks, filter, search, reasons);
+    };
+    return cacheable({std::move(build), cost});
   };
-  router.get("/v1/tasks", {.needs_state = true, .watchable = true}, list_tasks);
+  const auto revision_of = [&modules](const Request& request) {
+    return modules.state.task_index().revision_of(AppName{request.text("app")});
+  };
+  router.get("/v1/tasks", {.needs_state = true, .watchable = true, .revision_of = revision_of},
+             list_tasks);
 }
 
 }  // namespace muster::daemon

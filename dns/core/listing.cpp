@@ -30,19 +30,9 @@ bool add_node(const NodeView& node, const std::string& name, std::size_t limit,
   return room;
 }
 
-/// Assigns wire_text(wire) to `text`. It reuses the buffer unless the name needs an escape.
 void assign_name_text(std::string_view wire, std::string& text) {
-  text.assign(wire.substr(1));
-  bool is_plain = !text.empty();
-  for (std::size_t at = 0; at < text.size();) {
-    const std::size_t size = static_cast<unsigned char>(wire[at]);
-    for (const char c : wire.substr(at + 1, size)) {
-      is_plain &= c > ' ' && c <= '~' && c != '.' && c != '\\';
-    }
-    text[at + size] = '.';
-    at += size + 1;
-  }
-  if (!is_plain) text = wire_text(wire);
+  text.clear();
+  append_wire_text(wire, text);
 }
 
 using WireNames = std::vector<std::string_view>;

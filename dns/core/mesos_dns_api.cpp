@@ -3,12 +3,11 @@
 #include <algorithm>
 #include <array>
 #include <cstddef>
-#include <set>
+#include <cstring>
 #include <tuple>
 #include <utility>
 
-#include <boost/json/serialize.hpp>
-
+#include "base/json/writer.hpp"
 #include "base/text.hpp"
 #include "dns/core/name.hpp"
 #include "dns/core/responder.hpp"
@@ -19,57 +18,6 @@ namespace muster::dns::mesos_dns_api {
 namespace {
 
 constexpr std::size_t kSrvFixed = 6;  // priority, weight, port
-
-// JSON text, written forwards. Commas come by themselves.
-class Json {
- public:
-  Json& open(char bracket) {
-    comma();
-    out_ += bracket;
-    first_ = true;
-    return *this;
-  }
-  Json& close(char bracket) {
-    out_ += bracket;
-    first_ = false;
-    return *this;
-  }
-  Json& key(std::string_view name) {
-    comma();
-    out_ += boost::json::serialize(boost::json::string_view{name});
-    out_ += ':';
-    first_ = true;
-    return *this;
-  }
-  Json& text(std::string_view value) {
-    comma();
-    out_ += boost::json::serialize(boost::json::string_view{value});
-    return *this;
-  }
-  Json& number(std::uint64_t value) {
-    comma();
-    out_ += std::to_string(value);
-    return *this;
-  }
-  Json& boolean(bool value) {
-    comma();
-    out_ += value ? "true" : "false";
-    return *this;
-  }
-  Json& texts(const std::vector<std::string>& values) {
-    open('[');
-    for (const std::string& value : values) text(value);
-    return close(']');
-  }
-  std::string done() && { return std::move(out_) + '\n'; }
-
- private:
-  void comma() {
-    if (!std::exchange(first_, false)) out_ += ',';
-  }
-  std::string out_;
-  bool first_ = true;
-};
 
 // What Mesos-DNS makes of a name in a path: every ".*" is left out, and the final dot is there.
 std::string cleaned(std::string_view text) {
@@ -100,55 +48,131 @@ std::string port_of(std::string_view srv) {
   return std::to_string(octet(4) << 8 | octet(5));
 }
 
-// "host.:port", as Mesos-DNS writes an SRV record's target.
-std::string target_text(std::string_view srv) {
-  return wire_text(srv.substr(kSrvFixed)) + ':' + port_of(srv);
+/// Appends an address, or an SRV record's target in the form of Mesos-DNS: `host.:port`.
+void append_value(std::uint16_t rtype, std::string_view data, std::string& text) {
+  if (rtype != type::kSrv) {
+    text += shown(rtype, data);
+    return;
+  }
+  append_wire_text(data.substr(kSrvFixed), text);
+  text += ':';
+  text += port_of(data);
 }
 
 std::vector<std::string> all(const std::byte* node, std::uint16_t rtype) {
   std::vector<std::string> out;
   if (node == nullptr) return out;
-  each_data(NodeView{node}, rtype, [&](std::string_view data) {
-    out.push_back(rtype == type::kSrv ? target_text(data) : shown(rtype, data));
-  });
+  each_data(NodeView{node}, rtype,
+            [&](std::string_view data) { append_value(rtype, data, out.emplace_back()); });
   return out;
 }
 
-void put_task(Json& json, const Task& task, const Suffixes& suffixes) {
-  // In order, and each once.
-  std::set<std::tuple<std::string, std::uint16_t, std::string>> records;
-  task_records(
-      task, suffixes,
-      [&](const Record& record) { records.emplace(record.owner, record.type, record.data); },
-      nullptr);
-  if (records.empty()) return;
+void put_task(JsonWriter& json, const Task& task, const Suffixes& suffixes) {
+  bool has_records = false;
+  std::vector<std::tuple<std::string, std::uint16_t, std::string>> records;
+  const auto add = [&](const Record& record) {
+    has_records = true;
+    const bool is_listed =
+        record.type == type::kA || record.type == type::kAaaa || record.type == type::kSrv;
+    if (is_listed && record.owner.ends_with(suffixes.mesos)) {
+      records.emplace_back(record.owner, record.type, record.data);
+    }
+  };
+  task_records(task, suffixes, add, nullptr);
+  if (!has_records) return;
+  std::ranges::sort(records);
+  records.erase(std::unique(records.begin(), records.end()), records.end());
   json.open('{').key("name").text(task.name).key("id").text(task.id.str());
   json.key("records").open('[');
+  std::string name;
+  std::string value;
   for (const auto& [owner, rtype, data] : records) {
-    const bool served = rtype == type::kA || rtype == type::kAaaa || rtype == type::kSrv;
-    if (!served || !owner.ends_with(suffixes.mesos)) continue;
-    json.open('{').key("name").text(wire_text(owner));
-    json.key("host").text(rtype == type::kSrv ? target_text(data) : shown(rtype, data));
+    name.clear();
+    value.clear();
+    append_wire_text(owner, name);
+    append_value(rtype, data, value);
+    json.open('{').key("name").text(name).key("host").text(value);
     json.key("rtype").text(type_text(rtype)).close('}');
   }
   json.close(']').close('}');
 }
 
+/// The names that have records of one type, with the JSON text of each.
+class NamedSets {
+ public:
+  explicit NamedSets(std::uint16_t rtype) : rtype_{rtype} {}
+
+  void add(NodeView node) {
+    std::size_t count = 0;
+    each_data(node, rtype_, [&](std::string_view data) {
+      if (count == values_.size()) values_.emplace_back();
+      values_[count].clear();
+      append_value(rtype_, data, values_[count++]);
+    });
+    if (count == 0) return;
+    const auto values = std::span{values_}.first(count);
+    std::ranges::sort(values);
+    name_.clear();
+    append_wire_text(node.name(), name_);
+    Entry& entry = entries_.emplace_back();
+    for (std::size_t i = 0; i < entry.start.size() * sizeof(std::uint64_t); ++i) {
+      std::uint64_t& word = entry.start[i / sizeof(std::uint64_t)];
+      word = word << 8U | (i < name_.size() ? static_cast<unsigned char>(name_[i]) : 0U);
+    }
+    entry.name_at = names_.size();
+    names_ += name_;
+    names_ += '\0';
+    entry.text_at = texts_.written().size() + (entries_.size() > 1 ? 1 : 0);  // behind the comma
+    texts_.key(name_).texts(values);
+    entry.text_size = texts_.written().size() - entry.text_at;
+  }
+
+  std::size_t bytes() const { return texts_.written().size(); }
+
+  /// Writes one object, sorted by name as Mesos-DNS does.
+  void write(JsonWriter& json) {
+    std::ranges::sort(entries_, [this](const Entry& a, const Entry& b) {
+      if (a.start != b.start) return a.start < b.start;
+      return std::strcmp(&names_[a.name_at], &names_[b.name_at]) < 0;
+    });
+    json.open('{');
+    for (const Entry& entry : entries_) {
+      json.raw(texts_.written().substr(entry.text_at, entry.text_size));
+    }
+    json.close('}');
+  }
+
+ private:
+  struct Entry {
+    std::array<std::uint64_t, 2> start;  // of the name; it decides most comparisons
+    std::size_t name_at;
+    std::size_t text_at;
+    std::size_t text_size;
+  };
+
+  std::uint16_t rtype_;
+  std::vector<Entry> entries_;
+  std::string names_;
+  JsonWriter texts_;
+  std::string name_;  // these two buffers are reused for each node
+  std::vector<std::string> values_;
+};
+
 }  // namespace
 
 std::string version(std::string_view version) {
-  Json json;
+  JsonWriter json;
   json.open('{')
       .key("Service")
       .text("Mesos-DNS")
       .key("URL")
       .text("https://github.com/mesosphere/mesos-dns");
   json.key("Version").text("muster " + std::string{version}).close('}');
-  return std::move(json).done();
+  return json.take();
 }
 
 std::string config(const MesosDnsSettings& from, std::uint32_t serial) {
-  Json json;
+  JsonWriter json;
   json.open('{');
   json.key("RefreshSeconds").number(from.refresh_seconds).key("Port").number(from.port);
   json.key("Timeout").number(from.timeout).key("StateTimeoutSeconds").number(from.timeout);
@@ -172,12 +196,12 @@ std::string config(const MesosDnsSettings& from, std::uint32_t serial) {
   json.key("MesosCredentials").open('{').key("Principal").text("").key("Secret").text("");
   json.close('}').key("IAMConfigFile").text("").key("MesosAuthentication").text("");
   json.close('}');
-  return std::move(json).done();
+  return json.take();
 }
 
 std::string hosts(const ZoneSnapshot& zones, std::string_view host) {
   const std::string name = cleaned(host);
-  Json json;
+  JsonWriter json;
   json.open('[');
   const auto put = [&](std::string_view of, std::string_view ip) {
     json.open('{').key("host").text(of).key("ip").text(ip).close('}');
@@ -194,11 +218,11 @@ std::string hosts(const ZoneSnapshot& zones, std::string_view host) {
   }
   if (!any) put("", "");
   json.close(']');
-  return std::move(json).done();
+  return json.take();
 }
 
 std::string services(const ZoneSnapshot& zones, std::string_view service) {
-  Json json;
+  JsonWriter json;
   json.open('[');
   const auto put = [&](std::string_view of, std::string_view host, std::string_view ip,
                        std::string_view port) {
@@ -222,56 +246,48 @@ std::string services(const ZoneSnapshot& zones, std::string_view service) {
   }
   if (!any) put("", "", "", "");
   json.close(']');
-  return std::move(json).done();
+  return json.take();
 }
 
 std::string enumerate(std::span<const std::shared_ptr<const Framework>> frameworks,
-                      std::span<const std::shared_ptr<const Task>> tasks,
+                      std::size_t tasks, const std::function<Task(std::size_t)>& task_at,
                       const Suffixes& suffixes) {
-  std::map<FrameworkId, std::pair<std::string, std::vector<const Task*>>> by_framework;
-  for (const auto& framework : frameworks) by_framework[framework->id].first = framework->name;
-  for (const auto& task : tasks) {
-    auto& [name, of] = by_framework[task->framework_id];
-    if (name.empty()) name = task->framework_name;
-    of.push_back(task.get());
-  }
-  Json json;
+  constexpr std::size_t kBytesPerTask = 2'000;
+  JsonWriter json;
+  json.reserve(tasks * kBytesPerTask);
   json.open('{').key("frameworks").open('[');
-  for (const auto& [id, framework] : by_framework) {
+  std::size_t next = 0;
+  for (const auto& framework : frameworks) {
     json.open('{').key("tasks").open('[');
-    for (const Task* const task : framework.second) put_task(json, *task, suffixes);
-    json.close(']').key("name").text(framework.first).close('}');
+    for (; next < tasks; ++next) {
+      const Task task = task_at(next);
+      if (task.framework_id > framework->id) break;
+      put_task(json, task, suffixes);
+    }
+    json.close(']').key("name").text(framework->name).close('}');
   }
-  json.close(']').close('}');
-  return std::move(json).done();
+  return json.close(']').close('}').take();
 }
 
 std::string axfr(const ZoneSnapshot& zones, const MesosDnsSettings& settings) {
-  using Sets = std::map<std::string, std::vector<std::string>>;
-  const std::array<std::pair<const char*, std::uint16_t>, 3> kinds{
-      {{"As", type::kA}, {"AAAAs", type::kAaaa}, {"SRVs", type::kSrv}}};
-  std::array<Sets, kinds.size()> sets;
-  zones.for_each([&](NodeView node) {
+  std::array<std::pair<const char*, NamedSets>, 3> kinds{{{"As", NamedSets{type::kA}},
+                                                          {"AAAAs", NamedSets{type::kAaaa}},
+                                                          {"SRVs", NamedSets{type::kSrv}}}};
+  zones.for_each([&kinds](NodeView node) {
     if (node.zone() != 0) return;  // the domain is the first zone
-    for (std::size_t i = 0; i < kinds.size(); ++i) {
-      std::vector<std::string> values = all(node.data(), kinds[i].second);
-      if (values.empty()) continue;
-      std::sort(values.begin(), values.end());
-      sets[i].emplace(wire_text(node.name()), std::move(values));
-    }
+    for (auto& [key, sets] : kinds) sets.add(node);
   });
-  Json json;
+  std::size_t bytes = 1'024;  // the other keys
+  for (const auto& [key, sets] : kinds) bytes += sets.bytes();
+  JsonWriter json;
+  json.reserve(bytes);
   json.open('{').key("TTL").number(settings.ttl).key("Serial").number(zones.serial());
   json.key("RefreshSeconds").number(settings.refresh_seconds);
   json.key("Mname").text(settings.soa_mname).key("Rname").text(settings.soa_rname);
   json.key("Domain").text(settings.domain).key("Records").open('{');
-  for (std::size_t i = 0; i < kinds.size(); ++i) {
-    json.key(kinds[i].first).open('{');
-    for (const auto& [name, values] : sets[i]) json.key(name).texts(values);
-    json.close('}');
-  }
+  for (auto& [key, sets] : kinds) sets.write(json.key(key));
   json.close('}').close('}');
-  return std::move(json).done();
+  return json.take();
 }
 
 }  // namespace muster::dns::mesos_dns_api

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <span>
@@ -52,9 +53,10 @@ std::string config(const MesosDnsSettings&, std::uint32_t serial);
 std::string hosts(const ZoneSnapshot&, std::string_view host);
 /// `[{"service","host","ip","port"}]`, one address of each family for each target; a miss as above.
 std::string services(const ZoneSnapshot&, std::string_view service);
-/// Every framework with its tasks and their records in the domain.
-std::string enumerate(std::span<const std::shared_ptr<const Framework>>,
-                      std::span<const std::shared_ptr<const Task>>, const Suffixes&);
+/// Every framework with its tasks and their records in the domain. `task_at` decodes one task at a
+/// time. The frameworks, and the tasks within them, must be sorted by ID.
+std::string enumerate(std::span<const std::shared_ptr<const Framework>>, std::size_t tasks,
+                      const std::function<Task(std::size_t)>& task_at, const Suffixes&);
 /// All A, AAAA and SRV records of the domain.
 std::string axfr(const ZoneSnapshot&, const MesosDnsSettings&);
 

@@ -289,6 +289,22 @@ std::string wire_text(std::string_view wire) {
   return name ? name->to_string() : std::string{};
 }
 
+void append_wire_text(std::string_view wire, std::string& text) {
+  const std::size_t start = text.size();
+  text += wire.substr(1);
+  unsigned escapes = wire.size() == 1 ? 1 : 0;
+  for (std::size_t at = 0; at + 1 < wire.size();) {
+    const std::size_t size = static_cast<unsigned char>(wire[at]);
+    for (const char c : wire.substr(at + 1, size)) {
+      escapes |= static_cast<unsigned>(c <= ' ') | static_cast<unsigned>(c > '~') |
+                 static_cast<unsigned>(c == '.') | static_cast<unsigned>(c == '\\');
+    }
+    text[start + at + size] = '.';
+    at += size + 1;
+  }
+  if (escapes != 0) text.replace(start, std::string::npos, wire_text(wire));
+}
+
 std::string data_text(std::uint16_t rtype, View message, std::size_t at, std::size_t size) {
   DataReader in{message, at, size};
   std::string text = known_data(rtype, in);

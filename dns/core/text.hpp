@@ -19,6 +19,9 @@ std::string rcode_text(std::uint16_t rcode);
 
 /// A wire name, which must be valid, in presentation form with the final dot.
 std::string wire_text(std::string_view wire);
+/// Appends wire_text() of a valid, uncompressed name. It allocates only if the name needs an
+/// escape.
+void append_wire_text(std::string_view wire, std::string& text);
 
 /// RDATA in presentation form; `\# n hex` (RFC 3597 §5) for unknown types and for data that is
 /// not what its type says. [at, at + size) must lie inside `message`.

@@ -41,6 +41,8 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   friend class Balancer;
   class Host;
 
+  /// Starts a read of the connection counts, unless they are recent.
+  void request_counters();
   std::vector<VipStatus> statuses_of(const std::vector<Vip>& vips);
   std::optional<ReturnMode> return_mode(const VipStatus& planned) const;
   void describe_balancing(VipStatus& status, bool may_ask_kernel);

@@ -74,6 +74,13 @@ def test_command_downloads_no_complete_list(proxy, command, expected):
     assert not {"/v1/apps", "/v1/vips", "/v1/tasks"} & set(proxy.paths)
 
 
+@pytest.mark.parametrize("command", ["top --count 1", "vip ap0", "trace ap0"])
+def test_command_downloads_no_backends(proxy, command):
+    result = run(MUSTER, *command.split(), "--address", "127.0.0.1:61431")
+    assert "app0.marathon:80" in result.stdout + result.stderr
+    assert "/v1/vips" not in proxy.paths
+
+
 def test_trace_finds_a_short_name_that_is_also_a_full_name(proxy):
     assert "app1.marathon.marathon:81/tcp is declared" in proxy.muster("trace", "app1.marathon:81")
 

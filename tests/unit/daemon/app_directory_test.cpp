@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include <doctest/doctest.h>
@@ -31,8 +32,11 @@ Task random_task(Rng& rng, int number) {
   const std::string uuid = "0a1b2c3d-0000-11ee-8000-00000000" + std::to_string(1000 + number);
   std::string prefix = random_app_text(rng);
   std::ranges::replace(prefix, '/', '_');
-  const std::array<std::string, 4> ids{prefix + ".instance-" + uuid + "._app.1",
-                                       prefix + ".instance-" + uuid + ".api.1", prefix + '.' + uuid,
+  const std::array<std::string, 6> ids{uuid,
+                                       prefix + '-' + std::to_string(number),
+                                       prefix + ".instance-" + uuid + "._app.1",
+                                       prefix + ".instance-" + uuid + ".api.1",
+                                       prefix + '.' + uuid,
                                        "task" + std::to_string(number)};
   Task task =
       testing::make_task(ids.at(rng.below(ids.size())), "a1", rng.below(2) == 0 ? "f1" : "f2");
@@ -181,6 +185,78 @@ TEST_CASE("a search by app, VIP or ID does not visit the tasks of other apps") {
   cluster.remove(tasks.at(107));
   cluster.put(testing::make_task("app7.5"));
   CHECK(task_filter("app7").candidates(cluster.index).empty());
+}
+
+TEST_CASE("a search visits no other tasks if IDs are random, or if distant apps share a VIP") {
+  Rng rng{1};
+  IndexedView cluster;
+  const std::string uuid = ".0a1b2c3d-0000-11ee-8000-00000000";
+  for (int number = 0; number < 400; ++number) {
+    const bool has_random_id = number % 2 == 0;
+    const std::string app = "app" + std::to_string(number % 100);
+    Task task = testing::make_task(has_random_id ? std::to_string(rng.below(1ULL << 60U))
+                                                 : app + uuid + std::to_string(1000 + number));
+    task.name = app;
+    const bool is_shared = app == "app1" || app == "app99";
+    const IpAddress literal = testing::ip("10.1.2." + std::to_string(number % 100));
+    task.ports.front().vips = {
+        {VipName{(is_shared ? "shared" : app) + ".marathon"}, testing::port(80)},
+        {literal, testing::port(80)}};
+    cluster.put(task);
+  }
+  const auto random_ids = task_filter("app8").candidates(cluster.index);
+  CHECK(random_ids.size() == 4);
+  CHECK(std::ranges::is_sorted(random_ids, {}, [](const auto& task) { return task->key(); }));
+  CHECK(task_filter("", "shared").candidates(cluster.index).size() == 8);
+  CHECK(task_filter("", "10.1.2.7:80").candidates(cluster.index).size() == 4);
+  CHECK(task_filter("", "shared").candidates(cluster.index, 5).size() == 6);
+  CHECK(task_filter("").candidates(cluster.index, 5).size() == 6);
+
+  ClusterDelta allocated;
+  const auto allocation = std::make_shared<const VipAllocation>(
+      VipAllocation{.name = VipName{"app8.marathon"}, .v4 = testing::ip("10.1.2.7"), .v6 = {}});
+  allocated.vips.push_back({nullptr, allocation});
+  cluster.index.apply(allocated);
+  CHECK(cluster.index.vip_candidates("10.1.2.7").size() == 8);  // by name and by address
+  allocated.vips = {{allocation, nullptr}};
+  cluster.index.apply(allocated);
+  CHECK_FALSE(cluster.index.vip_named_by(testing::ip("10.1.2.7")));
+}
+
+TEST_CASE("an app's revision changes with its tasks, and not with those of other apps") {
+  IndexedView cluster;
+  const auto revision = cluster.index.revision_of(AppName{"/web"});
+  Task task = testing::make_task("web.1");
+  task.name = "web";
+  Task other = testing::make_task("db.1");
+  other.name = other.discovery_name = "db";
+  other.ports.clear();
+  std::uint64_t last = revision();
+  const auto has_changed = [&] { return std::exchange(last, revision()) != revision(); };
+  cluster.put(task);
+  CHECK(has_changed());
+  cluster.put(other);
+  CHECK_FALSE(has_changed());
+  task.state = TaskState::killing;
+  cluster.put(task);
+  CHECK(has_changed());
+  cluster.remove(task);
+  CHECK(has_changed());
+  CHECK_FALSE(cluster.index.revision_of(AppName{""}));
+}
+
+TEST_CASE("a virtual host leads to its app without a visit to other tasks") {
+  IndexedView cluster;
+  for (const std::string app : {"api", "web"}) {
+    Task task = testing::make_task(app + ".1");
+    task.name = task.discovery_name = app;
+    task.edge_labels =
+        Shared{Labels{{"HAPROXY_0_VHOST", app + ".example.com, www." + app + ".org"}}};
+    cluster.put(task);
+  }
+  CHECK(app_with_host(cluster.index, "WWW.web.org") == "/web");
+  CHECK(app_with_host(cluster.index, "org.web.www").empty());
+  CHECK(cluster.index.virtual_host_candidates("api.example.com").size() == 1);
 }
 
 TEST_CASE("a search by node selects the tasks of the agent with that ID or address") {

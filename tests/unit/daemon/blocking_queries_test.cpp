@@ -1,6 +1,7 @@
 #include "daemon/http/blocking_queries.hpp"
 
 #include <atomic>
+#include <functional>
 #include <string>
 #include <thread>
 
@@ -18,20 +19,38 @@ namespace {
 struct WatchedList {
   asio::io_context control;
   asio::thread_pool pool{1};
+  asio::thread_pool list_pool{1};
+  RouteOptions route;
   std::string body = "one";
   std::uint64_t revision = 0;
   std::atomic<int> builds = 0;
-  std::shared_ptr<BlockingQueries> lists =
-      std::make_shared<BlockingQueries>(pool, [this] { return revision; });
+  std::shared_ptr<BlockingQueries> lists = std::make_shared<BlockingQueries>(
+      metrics::Workers{pool, list_pool}, [this] { return revision; });
 
-  ~WatchedList() { pool.join(); }
+  ~WatchedList() {
+    pool.join();
+    list_pool.join();
+  }
   metrics::Work get(std::map<std::string, std::string> query) {
-    return lists->serve({{.method = "GET", .path = "/v1/x", .query = std::move(query)}}, [this] {
-      return metrics::Work{[this, text = body] {
-        ++builds;
-        return metrics::HttpResponse{.body = text};
-      }};
-    });
+    return lists->serve({{.method = "GET", .path = "/v1/x", .query = std::move(query)}}, route,
+                        [this](const Request&) {
+                          return metrics::Work{[this, text = body] {
+                            ++builds;
+                            return metrics::HttpResponse{.body = text};
+                          }};
+                        });
+  }
+  /// Starts a blocking query, whose body arrives in `received`.
+  void start(const metrics::Work& pending, std::string& received) {
+    asio::co_spawn(control, pending.wait(),
+                   [&received](const std::exception_ptr&, const metrics::Work& work) {
+                     received = work.make().body;
+                   });
+  }
+  void run_until(const std::function<bool()>& is_done) {
+    const TimePoint deadline = Clock::now() + std::chrono::seconds{20};
+    control.restart();
+    while (!is_done() && Clock::now() < deadline) control.run_for(std::chrono::milliseconds{1});
   }
   static std::string index_of(const metrics::HttpResponse& response) {
     for (const auto& [name, value] : response.headers) {
@@ -108,4 +127,70 @@ TEST_CASE("a blocking query that times out returns the unchanged list") {
   watched.control.run_for(std::chrono::seconds{5});
   CHECK(received.body == "one");
   CHECK(WatchedList::index_of(received) == index);
+}
+
+TEST_CASE("a list with its own revision is rebuilt at its changes, and at no others") {
+  WatchedList watched;
+  std::uint64_t own_revision = 0;
+  int reads = 0;
+  watched.route.revision_of = [&](const Request&) -> Revision {
+    return [&] {
+      ++reads;
+      return own_revision;
+    };
+  };
+  const std::string index = WatchedList::index_of(watched.get({}).make());
+  const metrics::Work pending = watched.get({{"index", index}});
+  std::string received;
+  watched.start(pending, received);
+  watched.run_until([&] { return reads >= 2; });  // before and after the first rebuild
+  const int builds = watched.builds;
+  ++watched.revision;
+  watched.lists->wake();
+  watched.control.run_for(std::chrono::milliseconds{250});
+  CHECK(watched.builds == builds);
+
+  watched.body = "two";
+  ++own_revision;
+  watched.lists->wake();
+  const int reads_before = reads;
+  watched.control.poll();  // no timer has to expire
+  CHECK(reads > reads_before);
+  watched.run_until([&] { return !received.empty(); });
+  CHECK(received == "two");
+}
+
+TEST_CASE("a blocking query for a short list does not wait for the rebuild of a long one") {
+  std::atomic<bool> may_build = true;
+  std::atomic<bool> is_building = false;
+  WatchedList watched;
+  const auto long_list = [&](const Request& request) -> metrics::Work {
+    if (!request.has_turn) return Queue::lists;
+    return {[&, text = watched.body] {
+              is_building = true;
+              may_build.wait(false);
+              return HttpResponse{.body = text};
+            },
+            Cost::listing};
+  };
+  Request request{{.method = "GET", .path = "/v1/all", .query = {}, .has_turn = true}};
+  request.query["index"] =
+      WatchedList::index_of(watched.lists->serve(request, {}, long_list).make());
+  request.has_turn = false;
+  const metrics::Work all = watched.lists->serve(request, {}, long_list);
+  const metrics::Work one = watched.get({{"index", WatchedList::index_of(watched.get({}).make())}});
+  may_build = is_building = false;
+  watched.body = "two";
+  std::string received_all;
+  std::string received_one;
+  watched.start(all, received_all);
+  watched.run_until([&] { return is_building.load(); });
+  watched.start(one, received_one);
+  watched.run_until([&] { return !received_one.empty(); });
+  CHECK(received_one == "two");
+  CHECK(received_all.empty());
+  may_build = true;
+  may_build.notify_all();
+  watched.run_until([&] { return !received_all.empty(); });
+  CHECK(received_all == "two");
 }

@@ -153,7 +153,9 @@ TEST_CASE("/v1/enumerate lists frameworks, tasks and their records, those withou
                          const std::string& rtype) {
     return "{\"name\":\"" + owner + "\",\"host\":\"" + host + "\",\"rtype\":\"" + rtype + "\"}";
   };
-  const std::string text = mesos_dns_api::enumerate(frameworks, tasks, catalog.suffixes());
+  const auto task_at = [&tasks](std::size_t index) { return *tasks.at(index); };
+  const std::string text =
+      mesos_dns_api::enumerate(frameworks, tasks.size(), task_at, catalog.suffixes());
   CHECK(
       text.starts_with("{\"frameworks\":[{\"tasks\":[{\"name\":\"nginx\",\"id\":"
                        "\"nginx.48dccce7-90bc-11e6-ae70-70b3d5800001\",\"records\":[{"));
@@ -176,7 +178,7 @@ TEST_CASE("/v1/enumerate lists frameworks, tasks and their records, those withou
     ++count;
   }
   CHECK(count == 8);
-  CHECK(mesos_dns_api::enumerate({}, {}, catalog.suffixes()) == "{\"frameworks\":[]}\n");
+  CHECK(mesos_dns_api::enumerate({}, 0, task_at, catalog.suffixes()) == "{\"frameworks\":[]}\n");
 }
 
 TEST_CASE("/v1/axfr is the whole domain by name") {

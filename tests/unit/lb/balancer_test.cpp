@@ -611,15 +611,19 @@ TEST_CASE("an expensive flush is followed by a pause") {
   CHECK(starts.at(1) - starts.at(0) >= 20 * kCost);
 }
 
-TEST_CASE("a query for a host visits only its VIPs, and all VIPs if it has none") {
+TEST_CASE("a brief status has the name, endpoints and weights of the full one") {
   FakeKernel kernel;
   Fixture fixture{kernel};
   fixture.balancer.apply(delta_of({added(web(1)), added(web(2)), added(web(3))}));
-  const auto visited = [&fixture](const std::string& host) {
-    return fixture.balancer.vips([](const VipStatus&) { return true; }, host).size();
+  const auto full = fixture.balancer.vips();
+  const auto brief = fixture.balancer.brief_statuses_of(fixture.balancer.known_vips());
+  REQUIRE(brief.size() == 3);
+  const auto same_backend = [](const auto& a, const auto& b) {
+    return a.endpoint == b.endpoint && a.weight == b.weight;
   };
-  CHECK(visited("10.1.0.2") == 1);
-  CHECK(visited("10.1.0.9") == 3);
+  CHECK(std::ranges::equal(brief, full, [&](const VipStatus& a, const VipStatus& b) {
+    return a.name == b.name && std::ranges::equal(a.backends, b.backends, same_backend);
+  }));
 }
 
 TEST_CASE("who is remembered as a client of a backend that left is forgotten before its flow is") {

@@ -57,7 +57,11 @@ std::function<HttpResponse()> handle(const HttpRequest& request) {
 class Server {
  public:
   explicit Server(HttpOptions options = local_options(), Handler handler = handle)
-      : server{context.get_executor(), pool, std::move(options), registry, std::move(handler)} {
+      : server{context.get_executor(),
+               {.lookups = lookups, .lists = lists},
+               std::move(options),
+               registry,
+               std::move(handler)} {
     REQUIRE(server.start());
     group.spawn(server.run());
     thread = std::thread{[this] { context.run(); }};
@@ -81,7 +85,8 @@ class Server {
   }
 
   prometheus::Registry registry;
-  asio::thread_pool pool{2};
+  asio::thread_pool lookups{1};
+  asio::thread_pool lists{1};
   asio::io_context context;
   HttpServer server;
   TaskGroup group{context.get_executor()};
@@ -390,61 +395,133 @@ TEST_CASE("when every connection is at work, a new one is turned away") {
   CHECK(contains(first.receive(), "done"));
 }
 
-TEST_CASE("no more responses are made at once than allowed, and all are answered") {
-  std::atomic<int> now = 0;
-  std::atomic<int> most = 0;
-  HttpOptions options = local_options();
-  options.max_rendering = 1;
-  Server server{options, [&](const HttpRequest&) {
-                  return [&] {
-                    const int running = ++now;
-                    int seen = most;
-                    while (running > seen && !most.compare_exchange_weak(seen, running)) {
-                    }
-                    std::this_thread::yield();
-                    --now;
-                    return HttpResponse{.body = "ok"};
-                  };
-                }};
-  std::vector<std::unique_ptr<Client>> clients;
-  for (int i = 0; i < 16; ++i) {
-    clients.push_back(std::make_unique<Client>(server));
-    clients.back()->send("GET /x HTTP/1.1\r\nHost: localhost\r\n\r\n");
+namespace {
+
+/// `/list` and `/query` wait in their queues, and then until release(). `/lookup` does not wait.
+struct QueuedRoutes {
+  Handler handler() {
+    return [this](const HttpRequest& request) -> Work {
+      if (request.path == "/lookup") return [] { return HttpResponse{.body = "one"}; };
+      if (!request.has_turn) {
+        ++arrived;
+        return request.path == "/query" ? Queue::queries : Queue::lists;
+      }
+      ++collected;
+      if (request.path == "/query") return work_after([this] { return wait_for_release(); });
+      const std::size_t size = request.path == "/list/long" ? 32U << 20 : 3;
+      return {[this, size] {
+                is_released.wait(false);
+                return HttpResponse{.body = std::string(size, 'l')};
+              },
+              Cost::listing};
+    };
   }
-  for (auto& client : clients) CHECK(status_of(client->receive()) == "200");
-  CHECK(most == 1);
+  asio::awaitable<Work> wait_for_release() const {
+    asio::steady_timer timer{co_await asio::this_coro::executor};
+    while (!is_query_released) {
+      timer.expires_after(std::chrono::milliseconds{1});
+      co_await timer.async_wait(asio::use_awaitable);
+    }
+    co_return Work{[] { return HttpResponse{}; }};
+  }
+  void release() {
+    is_released = true;
+    is_released.notify_all();
+  }
+  /// Returns once the server has seen the request.
+  std::unique_ptr<Client> request(const Server& server, const std::string& path) {
+    const int before = arrived;
+    auto client = std::make_unique<Client>(server);
+    client->send("GET " + path + " HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    CHECK(becomes_true([&] { return path == "/lookup" || arrived > before; }));
+    return client;
+  }
+
+  std::atomic<int> arrived = 0;
+  std::atomic<int> collected = 0;
+  std::atomic<bool> is_released = false;
+  std::atomic<bool> is_query_released = false;
+};
+
+}  // namespace
+
+TEST_CASE("a list collects its data only in its turn, and lookups do not wait for it") {
+  QueuedRoutes routes;
+  HttpOptions options = local_options();
+  options.max_listings = 3;
+  Server server{options, routes.handler()};
+  std::vector<std::unique_ptr<Client>> queued;
+  for (std::size_t i = 0; i < options.max_listings; ++i) {
+    queued.push_back(routes.request(server, "/list"));
+  }
+  CHECK(status_of(routes.request(server, "/list")->receive()) == "503");
+  CHECK(routes.request(server, "/lookup")->receive().ends_with("one"));
+  CHECK(routes.collected == 1);
+  routes.release();
+  for (const auto& client : queued) CHECK(client->receive().ends_with("lll"));
+  CHECK(routes.collected == 3);
+  CHECK(status_of(routes.request(server, "/list")->receive()) == "200");
 }
 
-TEST_CASE("short answers wait neither for listings nor for clients that want too many") {
-  std::promise<void> release;
-  const std::shared_future<void> released = release.get_future().share();
+TEST_CASE("no list is built for a client that has gone, but one that only stops sending gets it") {
+  QueuedRoutes routes;
+  Server server{local_options(), routes.handler()};
+  const auto first = routes.request(server, "/list");
+  routes.request(server, "/list").reset();
+  const auto half_closed = routes.request(server, "/list");
+  half_closed->shutdown_send();
+  routes.release();
+  const std::string response = half_closed->receive();
+  CHECK(response.starts_with("HTTP/1.1 200 OK\r\n"));
+  CHECK(response.ends_with("lll"));
+  CHECK(routes.collected == 2);
+}
+
+TEST_CASE("the next list waits until the last one is sent, but not for a client that stalls") {
+  QueuedRoutes routes;
+  routes.release();
   HttpOptions options = local_options();
-  options.max_connections = 4;
-  options.max_listings = 2;
-  Server server{options, [&](const HttpRequest& request) -> Work {
-                  if (request.path == "/short") return {[] { return HttpResponse{}; }, Cost::none};
-                  if (request.path == "/metrics") return [] { return HttpResponse{}; };
-                  return {[released] {
-                            released.wait();
-                            return HttpResponse{.body = "all"};
-                          },
-                          Cost::listing};
-                }};
-  std::vector<std::unique_ptr<Client>> greedy;
-  for (int i = 0; i < 4; ++i) {
-    greedy.push_back(std::make_unique<Client>(server));
-    greedy.back()->send("GET /all HTTP/1.1\r\nHost: localhost\r\n\r\n");
+  options.write_timeout = Duration{60'000};
+  SUBCASE("a client that reads") {
+    options.max_turn_while_sending = Duration{60'000};
+    Server server{options, routes.handler()};
+    const auto first = routes.request(server, "/list/long");
+    CHECK(becomes_true([&] { return server.metric("muster_http_unsent_bytes") > 0; }));
+    const auto second = routes.request(server, "/list");
+    CHECK(status_of(routes.request(server, "/lookup")->receive()) == "200");
+    CHECK(routes.collected == 1);
+    CHECK(status_of(first->receive()) == "200");
+    CHECK(status_of(second->receive()) == "200");
   }
-  CHECK(becomes_true([&] { return server.metric("muster_http_requests_total", "503") >= 2; }));
-  Client other{server};  // in the place of one that was refused and asks for nothing
-  for (const char* path : {"/short", "/metrics"}) {
-    other.send("GET " + std::string{path} + " HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    CHECK(status_of(other.receive()) == "200");
+  SUBCASE("a client that does not") {
+    options.max_turn_while_sending = Duration{10};
+    Server server{options, routes.handler()};
+    const auto stalled = routes.request(server, "/list/long");
+    CHECK(status_of(routes.request(server, "/list")->receive()) == "200");
+    CHECK(stalled->receive().size() > (32U << 20));
   }
-  release.set_value();
-  std::size_t served = 0;
-  for (auto& client : greedy) served += status_of(client->receive()) == "200" ? 1U : 0U;
-  CHECK(served == 2);
+}
+
+TEST_CASE("two large queries run at a time, and lists do not wait for them") {
+  QueuedRoutes routes;
+  routes.release();
+  Server server{local_options(), routes.handler()};
+  std::vector<std::unique_ptr<Client>> queries(5);
+  for (auto& client : queries) client = routes.request(server, "/query");
+  CHECK(status_of(routes.request(server, "/list")->receive()) == "200");
+  CHECK(routes.collected == 3);
+  routes.is_query_released = true;
+  for (const auto& client : queries) CHECK(status_of(client->receive()) == "200");
+}
+
+TEST_CASE("stopping ends the requests that wait for their turn") {
+  QueuedRoutes routes;
+  Server server{local_options(), routes.handler()};
+  std::vector<std::unique_ptr<Client>> queries(4);
+  for (auto& client : queries) client = routes.request(server, "/query");
+  server.stop();
+  for (const auto& client : queries) CHECK(client->closed());
+  CHECK(server.metric("muster_http_connections") == 0);
 }
 
 namespace {
@@ -554,7 +631,6 @@ TEST_CASE("stopping in the middle of everything waits for the work and leaves no
   std::shared_future<void> released = release.get_future().share();
   std::atomic<int> started = 0;
   HttpOptions options = local_options();
-  options.max_rendering = 1;
   Server server{options, [&](const HttpRequest& request) -> std::function<HttpResponse()> {
                   if (request.path == "/quick") return handle(request);
                   return [&, released] {
@@ -583,8 +659,10 @@ TEST_CASE("a port that is taken is an error at start, and nothing else") {
   asio::io_context context;
   asio::thread_pool pool{1};
   prometheus::Registry registry;
-  HttpServer second{context.get_executor(), pool,
-                    HttpOptions{.listen = server.server.bound(), .allowed_hosts = {}}, registry,
+  HttpServer second{context.get_executor(),
+                    {.lookups = pool, .lists = pool},
+                    HttpOptions{.listen = server.server.bound(), .allowed_hosts = {}},
+                    registry,
                     handle};
   const auto started = second.start();
   REQUIRE_FALSE(started);
