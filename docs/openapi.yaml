@@ -124,6 +124,10 @@ paths:
           in: query
           description: VIP name, label or address in any letter case, such as `web.marathon:80`; the framework, the port, the suffix `.l4lb.thisdcos.directory` and a trailing `/tcp` or `/udp` are optional.
           schema: {type: string}
+        - name: summary
+          in: query
+          description: If true, count each VIP's backends instead of listing them. It has no effect with `since`.
+          schema: {type: boolean}
         - name: since
           in: query
           description: Value of `since` from the previous incremental update, or 0 for all VIPs.
@@ -150,7 +154,10 @@ paths:
               schema:
                 oneOf:
                   - type: array
-                    items: {$ref: "#/components/schemas/Vip"}
+                    items:
+                      oneOf:
+                        - $ref: "#/components/schemas/Vip"
+                        - $ref: "#/components/schemas/VipCounts"
                   - $ref: "#/components/schemas/VipChanges"
         "400": {$ref: "#/components/responses/BadRequest"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -1669,6 +1676,31 @@ components:
           type: number
         open_connections:
           description: The open connections that `least_connections` counts for a backend in use. With the ipvs driver, lists of over 64 VIPs omit it.
+          type: integer
+
+    VipCounts:
+      description: A VIP with the numbers of its backends.
+      type: object
+      required: [vip, protocol, address, connections, backends, active_backends]
+      properties:
+        vip:
+          description: DNS name and port, or address and port for a VIP without a name.
+          type: string
+        protocol:
+          description: Transport protocol.
+          type: string
+          enum: [tcp, udp]
+        address:
+          description: IP address and port.
+          type: string
+        connections:
+          description: Connections from this node since the daemon started.
+          type: integer
+        backends:
+          description: Number of backends.
+          type: integer
+        active_backends:
+          description: Number of backends that receive new connections.
           type: integer
 
     VipChanges:

@@ -308,7 +308,7 @@ def successful_requests(api):
                    f"/v1/connections?task={task['id']}", "/v1/calls", "/v1/calls?app=web", "/v1/connectivity", "/v1/hosts/unknown.mesos",
                    "/v1/apps", "/v1/apps?nodes=all", "/v1/diagnosis/app?app=web&probe=true", "/v1/diagnosis/app?app=overlay", "/v1/diagnosis/vips?vip=web&probe=true",
                    f"/v1/diagnosis/app?host={HOST}", "/v1/connectivity?unprotected=true", "/v1/apps?name=web,overlay", "/v1/diagnosis/vips?vip=db",
-                   f"/v1/prometheus?app=web&vip=web&node={task['agent_id']}&id={task['id']}&port=", "/v1/vips?vip=db",
+                   f"/v1/prometheus?app=web&vip=web&node={task['agent_id']}&id={task['id']}&port=", "/v1/vips?vip=db", "/v1/vips?summary=true",
                    "/v1/policy", "/v1/policy?app=overlay", f"{VERDICTS}&from=web&protocol=udp&vip=11.0.0.1:80"):
         api.expect(200, target)
     for node in api.cluster.nodes:
