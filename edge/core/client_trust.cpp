@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <span>
 #include <string_view>
 
 #include "base/text.hpp"
@@ -27,6 +28,12 @@ constexpr auto kOriginHeaders = std::to_array<std::string_view>(
     {"X-Forwarded-Proto -m beg", "X-Forwarded-Host", "X-Forwarded-Prefix", "X-Forwarded-Scheme",
      "X-Forwarded-Ssl", "Forwarded"});
 
+/// CGI, PHP, WSGI and Rack give `X_Forwarded_For` the same variable as `X-Forwarded-For`. Apps use
+/// other names with underscores, so those pass. A regular expression would be shorter, but the
+/// daemon's sandbox keeps HAProxy from compiling it.
+constexpr auto kUnderscoreAliases = std::to_array<std::string_view>(
+    {"X_Forwarded -m beg", "X-Forwarded_ -m beg", "X_Real_IP", "X_Real-IP", "X-Real_IP"});
+
 /// Returns a term that excludes the trusted proxies from a condition. Without such proxies, it is
 /// empty, which saves a test for each rule and request.
 std::string not_proxy(const ClientTrust& trust) {
@@ -39,8 +46,8 @@ std::string deletion_line(std::string_view header, const std::string& terms) {
          '\n';
 }
 
-std::string origin_deletion_lines(const std::string& terms) {
-  return join(kOriginHeaders, "", [&](std::string_view one) { return deletion_line(one, terms); });
+std::string deletion_lines(std::span<const std::string_view> headers, const std::string& terms) {
+  return join(headers, "", [&](std::string_view one) { return deletion_line(one, terms); });
 }
 
 /// Loopback keeps the ACL defined if the list is empty.
@@ -75,7 +82,8 @@ std::string proxy_detection_lines(const ClientTrust& trust) {
 }
 
 FrontendHeaderRules frontend_header_rules(const ClientTrust& trust, bool is_always_http) {
-  FrontendHeaderRules rules{proxy_detection_lines(trust), origin_deletion_lines(not_proxy(trust))};
+  FrontendHeaderRules rules{proxy_detection_lines(trust),
+                            deletion_lines(kOriginHeaders, not_proxy(trust))};
   // The variable turns off the backend's rules, so it must be set only where these run.
   if (is_always_http) {
     rules.session.append("  tcp-request session").append(kSetFiltered);
@@ -86,7 +94,8 @@ FrontendHeaderRules frontend_header_rules(const ClientTrust& trust, bool is_alwa
 }
 
 std::string backend_header_lines(const ClientTrust& trust) {
-  return origin_deletion_lines(" !" + std::string{kIsFiltered} + not_proxy(trust)) +
+  return deletion_lines(kOriginHeaders, " !" + std::string{kIsFiltered} + not_proxy(trust)) +
+         deletion_lines(kUnderscoreAliases, not_proxy(trust)) +
          deletion_line("X-Forwarded-For", not_proxy(trust)) +
          "  http-request set-header X-Real-IP %[src] if" + not_proxy(trust) +
          " { req.fhdr_cnt(x-real-ip) gt 0 }\n";

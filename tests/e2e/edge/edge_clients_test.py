@@ -60,6 +60,9 @@ INTERNAL_APPS = ["reports", "api", "slow", "wiki"]
 FORGED = {"X-Forwarded-For": "10.1.1.1", "X-Real-IP": "10.1.1.2", "Forwarded": "for=10.1.1.1;proto=https", "X-Forwarded-Proto": "https",
           "x-forwarded-host": "bank.test", "X-FORWARDED-PREFIX": "/x", "X-Forwarded-Scheme": "https", "X-Forwarded-Ssl": "on",
           "X-Forwarded-Protocol": "ssl"}
+# CGI and its successors read these as the headers above.
+FORGED |= {"X_Forwarded_For": "10.1.1.3", "x-forwarded_for": "10.1.1.4", "X_Forwarded-For": "10.1.1.5", "X_FORWARDED_PROTO": "https",
+           "X-Forwarded_Host": "bank.test", "X_Forwarded_Port": "443", "X_Real_IP": "10.1.1.6", "x_real-ip": "10.1.1.7", "X-Real_IP": "10.1.1.8"}
 
 
 class Instance(Handler):
@@ -242,6 +245,12 @@ def test_private_client_is_not_a_trusted_proxy(node):
     headers = FORGED | {"X-Marathon-App-Id": "/web", "X-Forwarded-User": "alice"}
     assert node.send(PRIVATE, APP_ID_PORT, headers=headers).forwarding_headers() == {
         "x-forwarded-for": [PRIVATE], "x-real-ip": [PRIVATE], "x-marathon-app-id": ["/web"], "x-forwarded-user": ["alice"]}
+
+
+def test_other_headers_with_underscores_pass(node):
+    headers = {"api_key": "1", "x_realm": "2", "client_real_ip": "3", "x_request_id": "4"}
+    assert node.send(PUBLIC, host="web.test", headers=headers).forwarding_headers() == {
+        name: [value] for name, value in headers.items()} | {"x-forwarded-for": [PUBLIC]}
 
 
 @pytest.mark.parametrize("entrance", ENTRANCES)
