@@ -119,9 +119,10 @@ Acceptance accept(const std::optional<Prefix>& range_v4, const std::optional<Pre
                   const AppliedTable& served) {
   Acceptance acceptance;
   for (const auto* range : {&range_v4, &range_v6}) {
-    if (*range) acceptance.all.push_back({.to = **range});
+    if (!*range) continue;
+    acceptance.all.push_back({.to = **range});
+    acceptance.outside.restricted_ranges.push_back(**range);
   }
-  std::size_t services = 0;
   // Most are in a range, side by side.
   for (auto next = served.begin(); next != served.end();) {
     const auto& [vip, applied] = *next;
@@ -132,7 +133,8 @@ Acceptance accept(const std::optional<Prefix>& range_v4, const std::optional<Pre
     }
     ++next;
     if (!applied.selector) continue;
-    if (++services > kMaxServices) {
+    acceptance.outside.restricted_vips.push_back(vip);
+    if (acceptance.outside.restricted_vips.size() > kMaxServices) {
       ++acceptance.beyond;
       continue;
     }

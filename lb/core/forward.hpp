@@ -59,9 +59,13 @@ struct OutsideClients {
   std::vector<Prefix> clients = {};
   std::vector<Prefix> vips = {};
   std::vector<Prefix> containers = {};  // keep their addresses, even within `clients`
-  /// The VIPs that muster's accept rules open. Of the other hosts, only `clients` may use them.
-  std::vector<Accepted> restricted = {};
+  /// Of the other hosts, only `clients` may use these ranges and the VIPs outside them.
+  /// kMaxServices does not apply, because the accept rules for containers also open the VIPs of
+  /// containers.
+  std::vector<Prefix> restricted_ranges = {};
+  std::vector<Vip> restricted_vips = {};
   std::vector<IpAddress> node = {};  // other hosts connect through these addresses' interfaces
+  bool restricts() const noexcept { return !restricted_ranges.empty() || !restricted_vips.empty(); }
   friend bool operator==(const OutsideClients&, const OutsideClients&) = default;
 };
 

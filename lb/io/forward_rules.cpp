@@ -27,7 +27,6 @@ void ForwardRules::reconcile(bool force) {
   if (shared.options.forward_accept) {
     acceptance =
         forward::accept(shared.range_v4, shared.range_v6, context_.host.programmer().applied());
-    acceptance.outside.restricted = acceptance.all;
     acceptance.outside.node = shared.options.node_addresses;
   }
   acceptance.translated = context_.capabilities.driver != "ipvs";

@@ -10,6 +10,7 @@
 #include <linux/netfilter.h>
 #include <linux/rtnetlink.h>
 
+#include "base/io/nft/fields.hpp"
 #include "base/io/nft/match_writer.hpp"
 #include "base/io/nft/owned_table.hpp"
 #include "base/io/nft/tables.hpp"
@@ -33,12 +34,12 @@ std::vector<Prefix> ranges_in_family(std::vector<Prefix> ranges, Family family) 
 }
 
 forward::OutsideClients clients_in_family(const forward::OutsideClients& outside, Family family) {
-  forward::OutsideClients own{ranges_in_family(outside.clients, family),
-                              ranges_in_family(outside.vips, family),
-                              ranges_in_family(outside.containers, family), outside.restricted};
-  std::erase_if(own.restricted, [family](const forward::Accepted& vip) {
-    return vip.to.address.family() != family;
-  });
+  forward::OutsideClients own{
+      ranges_in_family(outside.clients, family), ranges_in_family(outside.vips, family),
+      ranges_in_family(outside.containers, family),
+      ranges_in_family(outside.restricted_ranges, family), outside.restricted_vips};
+  std::erase_if(own.restricted_vips,
+                [family](const Vip& vip) { return vip.endpoint.address.family() != family; });
   return own;
 }
 
@@ -50,7 +51,7 @@ class OutsideTable : private nftables::MatchWriter {
   void write(const forward::OutsideClients& outside, const std::vector<std::string>& uplinks) {
     table("muster, outside clients of VIPs");
     hook("prerouting", NF_INET_PRE_ROUTING, "filter", kMidStreamPriority);
-    if (!outside.restricted.empty()) other_hosts_chain(outside, uplinks);
+    if (outside.restricts()) other_hosts_chain(outside, uplinks);
     if (outside.clients.empty()) return;
     masquerade_chains(outside);
     mid_stream_chains(outside);
@@ -68,17 +69,26 @@ class OutsideTable : private nftables::MatchWriter {
         end(NFT_RETURN);
       });
     }
-    for (const forward::Accepted& vip : outside.restricted) {
-      for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
-        if (vip.service && vip.service->first != protocol) continue;
-        rule(kOtherHosts, [&] {
-          match_range(vip.to);
+    const auto drop_if = [this](const auto& match) {
+      rule(kOtherHosts, [&] {
+        match();
+        expression("counter", [] {});
+        end(NF_DROP);
+      });
+    };
+    for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
+      for (const Prefix& range : outside.restricted_ranges) {
+        drop_if([&] {
+          match_range(range);
           match_protocol(protocol);
-          if (vip.service) match_destination_port(vip.service->second);
-          expression("counter", [] {});
-          end(NF_DROP);
         });
       }
+      const char* const name = protocol == Protocol::tcp ? "tcp_vips" : "udp_vips";
+      if (!vip_set(name, outside.restricted_vips, protocol)) continue;
+      drop_if([&] {
+        load_service(protocol);
+        must_be_in(name);
+      });
     }
     for (const std::string& uplink : uplinks) {
       rule("prerouting", [&] {
@@ -87,6 +97,21 @@ class OutsideTable : private nftables::MatchWriter {
         jump(NFT_JUMP, kOtherHosts);
       });
     }
+  }
+
+  /// Writes a set of the VIPs that have this protocol. Returns false, and writes nothing, if none
+  /// has.
+  bool vip_set(const char* name, const std::vector<Vip>& vips, Protocol protocol) {
+    std::vector<nftables::Element> elements;
+    for (const Vip& vip : vips) {
+      if (vip.protocol == protocol)
+        elements.push_back({nftables::Fields{}.endpoint(vip.endpoint), std::nullopt});
+    }
+    if (elements.empty()) return false;
+    set(name, service_shape());
+    nftables::write_elements(out_, socket_, {name_, v4_ ? Family::v4 : Family::v6, name}, false,
+                             elements);
+    return true;
   }
 
   void masquerade_chains(const forward::OutsideClients& outside) {
@@ -164,13 +189,6 @@ class OutsideTable : private nftables::MatchWriter {
     });
   }
 
-  void match_destination_port(Port port) {
-    const std::uint16_t number = port.number();
-    payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, nftables::kReg);
-    compare(NFT_CMP_EQ,
-            std::array{static_cast<std::uint8_t>(number >> 8U), static_cast<std::uint8_t>(number)});
-  }
-
   /// fib saddr type local
   void match_local_source() {
     expression("fib", [this] {
@@ -191,7 +209,7 @@ Result<std::size_t> reconcile_outside_clients(std::string_view table,
   if (outside.clients.empty() && (!socket || !nftables::is_there(*socket))) return std::size_t{0};
   if (!socket) return socket.error();
   std::vector<std::string> uplinks;
-  if (!outside.restricted.empty()) {
+  if (outside.restricts()) {
     auto found = find_uplink_names(outside.node);
     if (!found) return found.error();
     uplinks = *std::move(found);
@@ -199,7 +217,7 @@ Result<std::size_t> reconcile_outside_clients(std::string_view table,
   const auto changed = nftables::reconcile_tables(*socket, [&](Family family) {
     const forward::OutsideClients own = clients_in_family(outside, family);
     nftables::TableSpec spec{std::string{table} + "_outside", family};
-    if (own.clients.empty() && (own.restricted.empty() || uplinks.empty())) return spec;
+    if (own.clients.empty() && (!own.restricts() || uplinks.empty())) return spec;
     spec.structure = [&socket, &uplinks, name = spec.name, family, own](netlink::Writer& out) {
       OutsideTable{out, *socket, name, family}.write(own, uplinks);
     };

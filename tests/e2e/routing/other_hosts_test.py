@@ -93,6 +93,22 @@ def test_other_host_reaches_no_vip(scene, vip):
     assert_closed(scene, scene.other, vip)
 
 
+def test_vips_without_accept_rules_are_closed_too(scene):
+    """Only 32 VIPs outside the ranges get accept rules, but the overlay's rules open the others."""
+    vips = [f"10.99.1.{number}" for number in range(1, 41)] + ["fd99::1"]
+    task = launch(scene, scene.node, "many", vips)
+    client = scene.attach(scene.node, "caller")
+    try:
+        for vip in vips[-2:]:
+            wait_until(lambda: connects(client, vip), f"{vip} works")  # noqa: B023
+            wait_until(lambda: not connects(scene.other, vip), f"{vip} is closed", timeout=10)  # noqa: B023
+            assert_closed(scene, scene.other, vip)
+    finally:
+        scene.end(task)
+    wait_until(lambda: "10.99.1." not in scene.node.sh("nft list table ip muster_outside"), "the addresses are released")
+    assert_closed(scene, scene.other, LITERAL)
+
+
 def test_containers_reach_local_and_remote_backends(scene):
     """A bridge is no uplink, even if a default route uses it."""
     overlay, bridged = scene.attach(scene.node, "client"), add_neighbor(scene, "veth0", 1, bridge="docker0")
@@ -129,7 +145,7 @@ def test_lb_outside_admits_only_its_clients(scene):
     listed = add_lan_host(scene, LISTED, 99)
     restart(scene, f'forward_accept = true\noutside = ["{LISTED}"]')
     try:
-        for vip in (IN_RANGE, REMOTE):
+        for vip in (IN_RANGE, LITERAL, REMOTE):
             wait_until(lambda: connects(listed, vip), f"{vip} admits the listed host")  # noqa: B023
         assert exchange_udp(listed, scene.server.serve_udp(80), IN_RANGE, 80) == ALLOWED
         assert_closed(scene, scene.other, IN_RANGE)

@@ -58,6 +58,7 @@ TEST_CASE("of VIPs outside the ranges so many are accepted, and the rest is coun
   const auto acceptance = accept(kV4, {}, served);
   CHECK(acceptance.all.size() == 1 + kMaxServices);
   CHECK(acceptance.beyond == 3);
+  CHECK(acceptance.outside.restricted_vips.size() == kMaxServices + 3);
 }
 
 TEST_CASE("what containers open is accepted as well as what is opened to them") {
