@@ -158,7 +158,8 @@ std::vector<PreflightResult> check_direct_return(const Config& config,
   // Only the daemon knows whether the other nodes' packets arrive.
   for (const api::Problem& problem : daemon_problems) {
     if (problem.kind != "direct_return") continue;
-    found.push_back({Level::missing, printable(problem.text), ""});
+    found.push_back(
+        {problem.level == "bad" ? Level::missing : Level::advice, printable(problem.text), ""});
   }
   if (found.empty()) found.push_back({Level::good, "this node has the prerequisites", ""});
   return found;

@@ -9,6 +9,7 @@
 #include <boost/asio/use_awaitable.hpp>
 
 #include "base/io/nft/table_names.hpp"
+#include "base/io/sysctl.hpp"
 #include "base/io/task_group.hpp"
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
@@ -132,6 +133,7 @@ void DirectReturnModule::start(TaskGroup& tasks) {
       {"direct_return", kRelayHostInterval, {HostEvent::link, HostEvent::address}},
       [this](CheckRun&) {
         recheck_.host = true;
+        is_conntrack_liberal_ = conntrack_sysctl("tcp_be_liberal") != 0;
         member_list_.reset();  // the addresses of Mesos agents may have changed
         wake();
       }));
@@ -312,6 +314,16 @@ void DirectReturnModule::check_health(HealthReport& report) {
   check_direct_return(describe(obstacle_), report);
   if (thread_ && !applied_ && obstacle_.cause.empty())
     report.pending.emplace_back("the rules of direct return are not installed yet");
+  const auto relays = [this](Family family) {
+    return !applied_->families[family].plan.services.empty();
+  };
+  // This is no obstacle, because masquerading would hide the clients' addresses from the tasks.
+  if (is_conntrack_liberal_ && applied_ && std::ranges::any_of(lb::relay::kBothFamilies, relays)) {
+    report.warn("direct_return",
+                "Connections with direct return can break if their clients reuse ports, because "
+                "conntrack accepts segments outside the TCP window; run: sysctl -w "
+                "net.netfilter.nf_conntrack_tcp_be_liberal=0");
+  }
 }
 
 std::vector<IpAddress> tunnel_addresses(const Member& member, const ClusterState& state) {

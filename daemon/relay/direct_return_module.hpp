@@ -77,6 +77,7 @@ class DirectReturnModule final : public Module {
   bool has_firewall_changed_ = false;  // since the last poll()
   TimePoint due_at_{};                 // even without a change
   bool is_inherited_ = false;          // the kernel relays for the previous run
+  bool is_conntrack_liberal_ = false;
   lb::relay::Obstacle obstacle_;
   Duration batch_time_{};  // the pause after the last run
 };

@@ -106,6 +106,19 @@ def test_healthy_setup_shows_the_mode_and_no_finding(site):
         assert "direct return" not in entry.run(MUSTER, command, "plain").stdout
 
 
+def test_liberal_conntrack_is_reported_and_keeps_the_mode(site):
+    node, setting = site.nodes[1], "net.netfilter.nf_conntrack_tcp_be_liberal"
+    node.sysctl(setting, 1)
+    try:
+        wait_until(lambda: setting in node.run(MUSTER, "status").stdout, "the setting is reported")
+        assert check_names(node, "advice", setting)
+        assert setting not in str(node.get("/v1/status")["waiting_for"])
+        assert CLIENT in connects(site)
+    finally:
+        node.sysctl(setting, 0)
+    wait_until(lambda: setting not in node.run(MUSTER, "status").stdout, "the report ends")
+
+
 @pytest.mark.parametrize("number, reason", [(2, "task_node_cannot_relay"), (1, "disabled")])
 def test_node_without_the_key_is_visible_in_the_vip_and_the_app(site, number, reason):
     entry, plain = site.nodes[0], site.nodes[number - 1]
