@@ -46,6 +46,7 @@ ROWS = DELAY, MEMORY, LOOKUP = list(TARGETS)
 # These add to the operations of operations.py: the remaining parameters, unknown names, and the commands that change the daemon's state.
 MORE_OPERATIONS = [
     "/v1/status?max_check_age_ms=0", "/v1/vips?vip=VIP_ADDRESS", "/v1/vips?vip=unknown", "/v1/vips?since=0&vip=app7", "/v1/vips?since=0&open=1",
+    "/v1/vips?summary=true", "/v1/vips?summary=true&vip=app7",
     "/v1/tasks?vip=VIP_ADDRESS", "/v1/tasks?vip=shared", "/v1/tasks?app=unknown", "/v1/tasks?id=unknown", "/v1/tasks?contains=app7.7",
     "/v1/tasks?limit=10", "/v1/prometheus?port=p0", "/v1/prometheus?app=app7", "/v1/prometheus?vip=app7", "/v1/prometheus?id=app7.7",
     "/v1/prometheus?node=10.77.0.8", "/v1/diagnosis/app?app=app7&probe=true", "/v1/diagnosis/app?app=unknown",
@@ -56,7 +57,7 @@ MORE_OPERATIONS = [
     "muster drained --node 10.77.0.8 --timeout 1s", "muster drain app7.7", "muster undrain app7.7", "muster reload"]
 # Any other list is recognized by its output, at the cost of another run.
 LISTS = {"/v1/vips", "/v1/vips?since=0", "/v1/tasks", "/v1/prometheus", "/v1/prometheus?port=p0", "/v1/enumerate", "/v1/axfr", "muster vips", "muster tasks",
-         "/v1/records", "muster records"}
+         "/v1/records", "muster records", "/v1/vips?summary=true"}
 # These search or rank the whole cluster, although their output is small.
 SEARCHES = {*operations.EXEMPT, "/v1/tasks?contains=app7.7", "/v1/connectivity", "/v1/connectivity?unprotected=true"}
 # These may fail: the name is unknown, the route is not implemented, or the shape has no policy or too many backends for the query.
