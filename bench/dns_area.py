@@ -26,7 +26,8 @@ QUERY_KINDS = {"a": "A, 4 addresses", "srv": "SRV, 4 targets", "nxdomain": "NXDO
                "mix": "A, SRV and NXDOMAIN mixed"}
 UDP_ROWS = {kind: [f"dns.{kind}", f"dns.{kind}-nsd", f"dns.{kind}-echo"] for kind in QUERY_KINDS}
 ANSWER_ROWS = [*(row for rows in UDP_ROWS.values() for row in rows), "dns.tcp"]
-ROWS = [*ANSWER_ROWS, "dns.forward", "dns.forward-cached", "dns.memory", "dns.update", "dns.storm"]
+FORWARD_ROWS = ["dns.forward", "dns.forward-relay", "dns.forward-floor"]
+ROWS = [*ANSWER_ROWS, *FORWARD_ROWS, "dns.forward-cached", "dns.memory", "dns.update", "dns.storm"]
 ROWS += dns_resolver.ROWS + dns_consul.ROWS
 Row = None  # bench/run's
 
@@ -169,6 +170,11 @@ class Area:
         time.sleep(0.2)
         return server
 
+    def relay(self, upstream):
+        port = free_port()
+        command = [str(self.tests / "dns_bench_relay"), f"127.0.0.1:{port}", f"127.0.0.1:{upstream.port}"]
+        return Server("UDP relay", command, port).wait_for("h1.example")
+
     def dnsdist(self, upstream, cached):
         port = free_port()
         file = self.folder / f"dnsdist{port}.conf"
@@ -208,10 +214,10 @@ class Area:
                 turns[server.name].append(self.load(server, mode, queries, self.bench.size(self.bench.seconds / 5, 0.1))["cpu"])
         return turns
 
-    def put(self, row_id, figure, turns, peer, bar):
+    def put(self, row_id, figure, turns, peer, bar, measured="muster"):
         """Each turn counts against the peer's next to it: a machine's speed changes within seconds."""
-        ratios = verdict.ratios(turns["muster"], turns[peer])
-        self.rows.append(Row(row_id, figure, f"{statistics.median(turns['muster']):.2f} us",
+        ratios = verdict.ratios(turns[measured], turns[peer])
+        self.rows.append(Row(row_id, figure, f"{statistics.median(turns[measured]):.2f} us",
                              f"{statistics.median(turns[peer]):.2f} us", statistics.median(ratios), bar,
                              baseline=peer, samples=ratios))
 
@@ -276,16 +282,19 @@ def forwarding(area):
     queries = area.queries("forward", [f"h{i}.example A" for i in order(APPS)])
     with area.knot({"example": zone}, cpu=LOAD_CPU) as upstream:
         at = f"127.0.0.1:{upstream.port}"
-        for row, more, cached in (("dns.forward", ["--no-cache"], False),
-                                  ("dns.forward-cached", [], True)):
-            if not area.wants(row):
-                continue
-            with area.muster(1, "--upstream", at, *more) as muster, \
-                    area.dnsdist(upstream, cached) as dnsdist:
+        if area.wants(*FORWARD_ROWS):
+            with area.muster(1, "--upstream", at, "--no-cache") as muster, \
+                    area.dnsdist(upstream, False) as dnsdist, area.relay(upstream) as relay:
+                turns = area.compare([muster, dnsdist, relay], "udp", queries, area.bench.rounds, warm=2.0)
+            figure = "forwarding, cache off, CPU per query"
+            area.put("dns.forward", figure, turns, "dnsdist", 0.9)
+            area.put("dns.forward-relay", figure, turns, "UDP relay", None)
+            area.put("dns.forward-floor", "a bare UDP relay, CPU per query", turns, "dnsdist", None, measured="UDP relay")
+        if area.wants("dns.forward-cached"):
+            with area.muster(1, "--upstream", at) as muster, area.dnsdist(upstream, True) as dnsdist:
                 # Everything is asked for once before the cache is measured.
                 turns = area.compare([muster, dnsdist], "udp", queries, area.bench.rounds, warm=2.0)
-                figure = "forwarding, cache " + ("hit" if cached else "off") + ", CPU per query"
-                area.put(row, figure, turns, "dnsdist", 0.9)
+            area.put("dns.forward-cached", "forwarding, cache hit, CPU per query", turns, "dnsdist", 0.9)
 
 
 def updates(area):
@@ -328,12 +337,12 @@ def updates(area):
 
 def run(bench):
     bench.install_peers()
-    bench.build("dns_bench_server", "dns_bench_load")
+    bench.build("dns_bench_server", "dns_bench_load", "dns_bench_relay")
     with tempfile.TemporaryDirectory(prefix="muster-bench-") as folder:
         area = Area(bench, folder)
         if area.wants(*ANSWER_ROWS):
             answers(area)
-        if area.wants("dns.forward", "dns.forward-cached"):
+        if area.wants(*FORWARD_ROWS, "dns.forward-cached"):
             forwarding(area)
         updates(area)
         area.rows += dns_consul.run(area, Row, order(APPS), SERVER_CPU)

@@ -33,13 +33,13 @@ muster_pytest("dns: musl resolves cluster names despite the fallback servers" e2
 muster_pytest("dns: loopback queries can bypass conntrack" e2e/dns/dns_conntrack_test.py)
 
 # For bench/run dns. The tests with real clients also use the server.
-foreach(program server load)
+foreach(program server load relay)
   add_executable(dns_bench_${program} ${PROJECT_SOURCE_DIR}/bench/dns_${program}.cpp)
   target_include_directories(dns_bench_${program} PRIVATE ${PROJECT_SOURCE_DIR})
   target_link_libraries(dns_bench_${program} PRIVATE muster::dns::io muster_options)
 endforeach()
 add_dependencies(e2e_programs dns_bench_server)
-set_target_properties(dns_bench_load PROPERTIES EXCLUDE_FROM_ALL ON)
+set_target_properties(dns_bench_load dns_bench_relay PROPERTIES EXCLUDE_FROM_ALL ON)
 muster_script_test("dns: dig, kdig and dnspython accept the responses" TIMEOUT 120
   COMMAND unit/dns/real_clients.py $<TARGET_FILE:dns_bench_server>)
 muster_script_test("dns: queries are forwarded to dnsdist over TLS" LABELS long
