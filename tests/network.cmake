@@ -61,6 +61,7 @@ if(MUSTER_BPF)
 endif()
 
 muster_pytest("policy: containers stay closed through launches, restarts and damaged rules" e2e/policy/policy_test.py TIMED TIMEOUT 500)
+muster_pytest("policy: the rules follow changes of the nodes cheaply" e2e/policy/policy_nodes_test.py)
 muster_pytest("policy: labels protect by default, also while a container starts" e2e/policy/policy_defaults_test.py)
 muster_pytest("policy: the kernel's verdicts match an independent model" e2e/policy/policy_model_test.py)
 muster_pytest("policy: a sample of callers keep their identity on every path" e2e/policy/policy_matrix_test.py)

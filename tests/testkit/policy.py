@@ -107,8 +107,18 @@ class TaskMaster(StreamingMaster):
         """Sends a new snapshot without the task, and no status update."""
         with self._lock:
             del self._tasks[task_id]
-            for events in self.subscribers:
-                events.put(subscribed(list(self._tasks.values()), self._agent_addresses))
+            self._publish_snapshot()
+
+    def add_agents(self, addresses: list[str], tasks: list[Json]) -> None:
+        """Sends a new snapshot with further agents, whose numbers follow the existing ones, and their tasks."""
+        with self._lock:
+            self._agent_addresses += addresses
+            self._tasks |= {task["task_id"]["value"]: task for task in tasks}
+            self._publish_snapshot()
+
+    def _publish_snapshot(self) -> None:
+        for events in self.subscribers:
+            events.put(subscribed(list(self._tasks.values()), self._agent_addresses))
 
     def _publish_status(self, status: Json) -> None:
         self.publish({"type": "TASK_UPDATED", "task_updated": {"framework_id": value(FRAMEWORK_ID), "status": status, "state": status["state"]}})

@@ -6,9 +6,11 @@
 #include <set>
 #include <vector>
 
+#include <boost/unordered/unordered_flat_set.hpp>
 #include <linux/netfilter.h>
 
 #include "base/io/nft/fields.hpp"
+#include "base/io/nft/set_dumps.hpp"
 #include "base/io/nft/table_layout.hpp"
 #include "base/io/nft/table_writer.hpp"
 #include "base/io/nft/tables.hpp"
@@ -40,10 +42,10 @@ class Difference {
   }
 
   /// Deletes references before their targets, and creates them afterwards.
-  Result<TableChange> repair(const TableLayout& wanted, const TableLayout& found) {
+  Result<TableChange> repair(const TableLayout& wanted, const TableLayout& found, SetDumps& dumps) {
     if (found.flags != 0) return wake();
     flush_chains(wanted, found);
-    if (const auto done = compare_sets(wanted, found); !done) return done.error();
+    if (const auto done = compare_sets(wanted, found, dumps); !done) return done.error();
     delete_objects(wanted, found);
     create(wanted, found);
     return change_;
@@ -104,7 +106,7 @@ class Difference {
   }
 
   /// Deletes the elements that are not declared, and notes the ones that need no change.
-  Result<void> compare_sets(const TableLayout& wanted, const TableLayout& found) {
+  Result<void> compare_sets(const TableLayout& wanted, const TableLayout& found, SetDumps& dumps) {
     const bool all_sets = spec_.elements && spec_.compare_elements;
     for (const auto& entry : wanted.sets) {
       const TableLayout::Set& set = entry.second;
@@ -120,8 +122,11 @@ class Difference {
           stale.insert(element_key(element));
         }
       };
-      const auto done = dump_set(socket_, spec_.family, spec_.name, entry.first,
-                                 [&](const auto& message) { each_element(message, compare); });
+      const auto done =
+          dumps.contains(entry.first)
+              ? dumps.each_element(entry.first, compare)
+              : dump_set(socket_, spec_.family, spec_.name, entry.first,
+                         [&](const auto& message) { each_element(message, compare); });
       if (!done) return done;
       write_element_list(NFT_MSG_DELSETELEM, entry.first, stale,
                          [this](const std::string& key) { write_key(key); });
@@ -185,12 +190,13 @@ class Difference {
       for (const netlink::Message& rule : chain.rules) append(rule);
     }
     for (const auto& [name, set] : wanted.sets) {
-      std::vector<netlink::Bytes> missing;
+      std::vector<std::pair<std::string_view, netlink::Bytes>> missing;
       for (const auto& [key, element] : set.elements) {
-        if (!present_.contains(element.data())) missing.push_back(element);
+        if (!present_.contains(element.data())) missing.emplace_back(key, element);
       }
+      std::ranges::sort(missing, {}, [](const auto& entry) { return entry.first; });
       write_element_list(NFT_MSG_NEWSETELEM, name, missing,
-                         [this](netlink::Bytes element) { out_.append(element); });
+                         [this](const auto& entry) { out_.append(entry.second); });
     }
   }
 
@@ -198,12 +204,13 @@ class Difference {
   const TableSpec& spec_;
   netlink::Writer out_;
   TableChange change_ = TableChange::none;
-  std::set<const std::uint8_t*> present_;  // the declared elements that the kernel has
+  /// The declared elements that the kernel has.
+  boost::unordered_flat_set<const std::uint8_t*> present_;
 };
 
 /// Fails with ERESTART if another attempt is needed. `change` accumulates over attempts.
 Result<void> reconcile_once(netlink::Socket& socket, const TableSpec& spec, TableChange limit,
-                            TableChange& change) {
+                            SetDumps& dumps, TableChange& change) {
   const std::uint32_t before = spec.has_other_writers ? generation(socket) : 0;
   netlink::Writer declaration;
   const bool has_elements = spec.structure && spec.elements;
@@ -216,7 +223,7 @@ Result<void> reconcile_once(netlink::Socket& socket, const TableSpec& spec, Tabl
 
   if (can_repair_in_place(wanted, *found)) {
     Difference difference{socket, spec, before};
-    const auto needed = difference.repair(wanted, *found);
+    const auto needed = difference.repair(wanted, *found, dumps);
     // ENOENT means that a set was deleted during the comparison.
     if (!needed && needed.error().value() == ENOENT) return netlink::errno_code(ERESTART);
     if (!needed) return needed.error();
@@ -242,9 +249,15 @@ Result<void> reconcile_once(netlink::Socket& socket, const TableSpec& spec, Tabl
 
 Result<TableChange> reconcile_table(netlink::Socket& socket, const TableSpec& spec,
                                     TableChange limit) {
+  SetDumps none{socket, spec.family, spec.name};
+  return reconcile_table(socket, spec, limit, none);
+}
+
+Result<TableChange> reconcile_table(netlink::Socket& socket, const TableSpec& spec,
+                                    TableChange limit, SetDumps& dumps) {
   TableChange change = TableChange::none;
   for (int attempt = 0; attempt < kMaxReconcileAttempts; ++attempt) {
-    const auto done = reconcile_once(socket, spec, limit, change);
+    const auto done = reconcile_once(socket, spec, limit, dumps, change);
     if (done) return change;
     if (done.error().value() != ERESTART) return done.error();
   }

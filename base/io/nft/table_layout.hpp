@@ -8,6 +8,8 @@
 #include <utility>
 #include <vector>
 
+#include <boost/unordered/unordered_flat_map.hpp>
+
 #include "base/endpoint.hpp"
 #include "base/io/netlink.hpp"
 #include "base/io/nft/table_family.hpp"
@@ -32,7 +34,7 @@ struct TableLayout {
     bool has_private_note = false;
     bool is_dynamic = false;  // packets add its elements
     netlink::Message message;
-    std::map<std::string, netlink::Bytes> elements;  // by key
+    boost::unordered_flat_map<std::string, netlink::Bytes> elements;  // by key
   };
   using ObjectKey = std::pair<std::uint32_t, std::string>;  // type and name
 

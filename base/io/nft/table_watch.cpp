@@ -56,7 +56,8 @@ void TableWatch::classify(const netlink::Message& message, Changes& changes) {
   const std::string_view table = netlink::find(attributes, NFTA_TABLE_NAME).text();
   if (std::ranges::find(tables_, table) != tables_.end()) {
     changes_table_ = true;
-    replaces_table_ = replaces_table_ || type == NFT_MSG_NEWTABLE;
+    // muster-cni deletes a counter when it rewrites the policy rules for another mode.
+    replaces_table_ = replaces_table_ || type == NFT_MSG_NEWTABLE || type == NFT_MSG_DELOBJ;
   } else if (!is_muster_table(table) || table == kOutsideTable) {
     changes.firewall = true;
   }

@@ -101,6 +101,13 @@ DockerLinks read_docker_links(const NodeFile& node) {
   return links;
 }
 
+/// Clears the fields that change with the cluster, and that no policy rule depends on.
+NodeFile without_unused_fields(NodeFile node) {
+  node.policy_labels_seen = false;
+  for (NodeNetwork& network : node.networks) network.second_name_server.reset();
+  return node;
+}
+
 void add_udp_ports(const RemoteContainer& container, std::set<Endpoint>& ports) {
   if (!container.bypasses_host_ports) return;
   for (const RemoteHostPort& port : container.host_ports) {
@@ -134,6 +141,8 @@ class PolicyEnforcer::Worker {
 
  private:
   bool is_on() const { return settings_.node.policy_mode != PolicyMode::off; }
+  bool has_rules_for(const NodeFile& node) const;
+  void update_nodes(const NodeAddresses& previous);
   bool open();
   void turn_off();
   void flush();
@@ -145,7 +154,7 @@ class PolicyEnforcer::Worker {
   Result<void> save_task_labels(const StateDirectory& directory);
   Result<void> save_admitted(const StateDirectory& directory, const PresentContainers& present);
   void check_links(Duration next_poll);
-  void reconcile();
+  void reconcile(bool expects_change = false);
   void watch();
   void watch_links();
   void repair();
@@ -188,7 +197,8 @@ class PolicyEnforcer::Worker {
   bool ticking_ = false;
   bool expects_tables_;  // from the previous run; false after the first check
   bool repaired_ = false;
-  bool labels_changed_ = false;  // the kernel lacks the saved task labels
+  bool containers_replaced_ = false;  // the kernel may lack any of the peers' containers
+  bool labels_changed_ = false;       // the kernel lacks the saved task labels
   bool repair_scheduled_ = false;
   bool sweep_due_ = false;  // open connections may no longer be allowed
   TimePoint last_check_{};
@@ -205,23 +215,43 @@ void PolicyEnforcer::Worker::replace_containers(Memberships containers,
                                                 RemoteContainers protected_containers) {
   peers_.containers = std::move(containers);
   peers_.protected_containers = std::move(protected_containers);
+  containers_replaced_ = true;
   pending_.clear();
   for (const auto& [address, container] : peers_.protected_containers) {
     add_udp_ports(container, moved_udp_ports_);
   }
 }
 
+/// Returns true if the last reconcile() has applied the peers, and an equivalent node file.
+bool PolicyEnforcer::Worker::has_rules_for(const NodeFile& node) const {
+  return watch_ && error_.empty() && !containers_replaced_ &&
+         without_unused_fields(node) == without_unused_fields(settings_.node);
+}
+
+void PolicyEnforcer::Worker::update_nodes(const NodeAddresses& previous) {
+  if (!table_->update_nodes(settings_.node, peers_, previous, *containers_)) reconcile(true);
+}
+
 void PolicyEnforcer::Worker::configure(Settings settings) {
+  if (has_rules_for(settings.node)) flush();  // the queued changes refer to the previous nodes
+  const bool is_incremental = has_rules_for(settings.node);
   settings_ = std::move(settings);
   peers_.containers_complete = settings_.containers_complete;
-  peers_.nodes = settings_.nodes;
+  const NodeAddresses previous_nodes = std::exchange(peers_.nodes, settings_.nodes);
   peers_.edges = settings_.edges;
   peers_.relays = settings_.relays;
   peers_.nodes_complete = settings_.nodes_complete;
   if (is_on()) {
     if (!link_events_ && !docker_subnets(settings_.node, Family::v4).empty()) watch_links();
     sweep_due_ = true;
-    reconcile();
+    if (!is_incremental) {
+      reconcile();
+    } else if (settings_.containers_complete && table_->has_unconfirmed_containers()) {
+      reconcile(true);
+    } else {
+      update_nodes(previous_nodes);
+      apply_task_labels();  // they depend on the completeness of the state
+    }
   } else {
     turn_off();
     remove_until_ = Clock::now() + kPolicyRemovalTime;
@@ -289,7 +319,8 @@ void PolicyEnforcer::Worker::update(const MembershipChanges& changes,
 
 void PolicyEnforcer::Worker::flush() {
   if ((pending_.empty() && replaced_.empty()) || !is_on()) return;
-  if (!error_.empty() || !table_->update(settings_.node, peers_, pending_, replaced_)) reconcile();
+  if (!error_.empty() || !table_->update(settings_.node, peers_, pending_, replaced_))
+    reconcile(true);
   pending_.clear();
   replaced_.clear();
 }
@@ -349,7 +380,7 @@ Result<void> PolicyEnforcer::Worker::save_admitted(const StateDirectory& directo
   return {};
 }
 
-void PolicyEnforcer::Worker::reconcile() {
+void PolicyEnforcer::Worker::reconcile(bool expects_change) {
   last_check_ = Clock::now();
   const auto cpu_start = thread_cpu_time();
   if (!open()) return;
@@ -364,9 +395,10 @@ void PolicyEnforcer::Worker::reconcile() {
   }
   containers_version_ = directory->containers_version();
   const auto saved = save_task_labels(*directory);
-  labels_changed_ = false;
+  expects_change = std::exchange(labels_changed_, false) || expects_change;
+  containers_replaced_ = false;
   replaced_.clear();
-  const auto outcome = table_->reconcile(settings_.node, peers_, *directory);
+  const auto outcome = table_->reconcile(settings_.node, peers_, *directory, expects_change);
   error_.clear();
   if (!saved) {
     error_ = "cannot save task labels in " + settings_.directory + ": " + saved.error().message();
@@ -435,7 +467,7 @@ void PolicyEnforcer::Worker::repair() {
     repair_scheduled_ = false;
     if (error || !is_on()) return;
     repaired_ = sweep_due_ = true;
-    reconcile();
+    reconcile(true);
     update_connections();
     next_repair_ = Clock::now() + kPolicyRepairPause;
   });
@@ -460,12 +492,13 @@ void PolicyEnforcer::Worker::tick() {
   for (const auto& entry : leases_) StateDirectory::renew_lease(entry.second);
   const auto directory = StateDirectory::open(settings_.directory);
   const bool files_changed = directory && directory->containers_version() != containers_version_;
-  if (!error_.empty() || now - last_check_ >= kPolicyCheckInterval ||
-      (files_changed && now >= next_optional_check_)) {
+  const bool is_check_due = files_changed || now - last_check_ >= kPolicyCheckInterval;
+  if (!error_.empty() || (is_check_due && now >= next_optional_check_)) {
     reconcile();
   } else if (files_changed) {
     containers_ = std::make_shared<const std::vector<ContainerFile>>(
         directory->containers_with_task_labels());
+    update_nodes(peers_.nodes);  // muster-cni leaves the set of a new address range empty
   }
   send_report();  // also notices the connections that conntrack has picked up
   sweep_due_ = sweep_due_ || now - last_sweep_ >= kPolicySweepInterval;

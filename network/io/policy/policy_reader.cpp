@@ -29,10 +29,10 @@ Result<void> dump_policy_set(netlink::Socket& socket, Family family, std::string
   });
 }
 
-Result<void> read_policy_set(netlink::Socket& socket, Family family, const std::string& name,
+Result<void> read_policy_set(nft::SetDumps& dumps, Family family, const std::string& name,
                              PolicyContents& contents) {
   if (name.starts_with(policy_schema::kRemotePrefix)) {
-    return dump_policy_set(socket, family, name, [&](netlink::Bytes element) {
+    return dumps.each_element(name, [&](netlink::Bytes element) {
       const netlink::Bytes key = nft::data_of(element, NFTA_SET_ELEM_KEY);
       const netlink::Bytes value = nft::data_of(element, NFTA_SET_ELEM_DATA);
       const std::size_t address_bytes = family == Family::v4 ? 4 : 16;
@@ -46,7 +46,7 @@ Result<void> read_policy_set(netlink::Socket& socket, Family family, const std::
   }
   const bool is_map = name == policy_schema::kContainers;
   std::set<IpAddress>* const members = is_map ? nullptr : &contents.sets[name];
-  return dump_policy_set(socket, family, name, [&](netlink::Bytes element) {
+  return dumps.each_element(name, [&](netlink::Bytes element) {
     netlink::Bytes key = nft::data_of(element, NFTA_SET_ELEM_KEY);
     const auto address = nft::read_address(key, family);
     if (!address) return;
@@ -86,24 +86,36 @@ void read_callers(netlink::Socket& socket, Family family, CallerKind kind, Kerne
 
 }  // namespace
 
-Result<PolicyContents> read_policy_contents(netlink::Socket& socket, Family family,
-                                            bool with_sets) {
-  PolicyContents contents;
+Result<std::vector<std::string>> list_policy_sets(netlink::Socket& socket, Family family) {
   std::vector<std::string> sets;
-  auto done = dump_policy_objects(socket, family, NFT_MSG_GETSET, {}, [&](netlink::Bytes set) {
-    sets.emplace_back(netlink::find(set, NFTA_SET_NAME).text());
-  });
+  const auto done =
+      dump_policy_objects(socket, family, NFT_MSG_GETSET, {}, [&](netlink::Bytes set) {
+        const std::string_view name = netlink::find(set, NFTA_SET_NAME).text();
+        if (name != policy_schema::kRevoked && name != policy_schema::kBridged &&
+            !std::ranges::contains(policy_schema::kCallerSets, name)) {
+          sets.emplace_back(name);
+        }
+      });
   if (!done) return done.error();
+  return sets;
+}
+
+Result<PolicyContents> read_policy_contents(nft::SetDumps& dumps, Family family,
+                                            const std::vector<std::string>& sets) {
+  PolicyContents contents;
   for (const std::string& name : sets) {
-    if (name == policy_schema::kRevoked || name == policy_schema::kBridged ||
-        std::ranges::count(policy_schema::kCallerSets, name) > 0) {
-      continue;
-    }
-    if (!with_sets && name != policy_schema::kContainers) continue;
-    done = read_policy_set(socket, family, name, contents);
-    if (!done) return done.error();
+    if (const auto done = read_policy_set(dumps, family, name, contents); !done)
+      return done.error();
   }
   return contents;
+}
+
+bool has_policy_counter(netlink::Socket& socket, Family family, std::string_view name) {
+  bool is_found = false;
+  (void)dump_policy_objects(socket, family, NFT_MSG_GETOBJ, {}, [&](netlink::Bytes object) {
+    is_found = is_found || netlink::find(object, NFTA_OBJ_NAME).text() == name;
+  });
+  return is_found;
 }
 
 std::uint32_t count_policy_rules(netlink::Socket& socket, Family family, std::string_view chain) {

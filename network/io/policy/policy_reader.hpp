@@ -11,6 +11,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/io/netlink.hpp"
+#include "base/io/nft/set_dumps.hpp"
 #include "base/result.hpp"
 #include "network/io/policy/policy_remote.hpp"
 
@@ -24,8 +25,12 @@ struct PolicyContents {
   friend bool operator==(const PolicyContents&, const PolicyContents&) = default;
 };
 
-/// Returns empty contents if the table does not exist. Reads the sets only `with_sets`.
-Result<PolicyContents> read_policy_contents(netlink::Socket& socket, Family family, bool with_sets);
+/// Returns the names of the map and the sets that PolicyContents covers, or none without a table.
+Result<std::vector<std::string>> list_policy_sets(netlink::Socket& socket, Family family);
+/// Fails with ENOENT if one of the sets does not exist.
+Result<PolicyContents> read_policy_contents(nft::SetDumps& dumps, Family family,
+                                            const std::vector<std::string>& sets);
+bool has_policy_counter(netlink::Socket& socket, Family family, std::string_view name);
 /// Returns 0 if the chain does not exist.
 std::uint32_t count_policy_rules(netlink::Socket& socket, Family family, std::string_view chain);
 /// Fails with ENOENT if the address is not in the set.

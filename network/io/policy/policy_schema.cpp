@@ -110,8 +110,13 @@ std::string comment(const NodeFile& node) {
   for (const Prefix& own : node.policy_own_addresses) settings += '=' + own.to_string() + ' ';
   for (const std::string& bridge : node.uplink_bridges) settings += bridge + ' ';
   if (node.policy_default_deny) settings += "default deny";
-  return "muster policy, schema " + std::to_string(kPolicySchema) + ", " +
-         std::string{to_string(node.policy_mode)} + ", " + digest(settings);
+  // With any other word, 0.9.0's muster-cni would replace the table and open the held containers.
+  return "muster policy, schema " + std::to_string(kPolicySchema) + ", enforce, " +
+         digest(settings);
+}
+
+std::string mode_marker(PolicyMode mode) {
+  return std::string{"mode_"}.append(to_string(mode));
 }
 
 std::string group_set(std::string_view group) {
@@ -197,6 +202,7 @@ void Writer::add_table(const NodeFile& node, const std::set<std::string>& allow_
        {kDeniedCounter, kAuditedCounter, kUnknownCounter, kLocalCounter, kPickedUpCounter}) {
     add_counter(name);
   }
+  add_counter(mode_marker(node.policy_mode));
   const std::vector<Prefix> ranges = overlay_ranges(node, ip_family_);
   add_caller_chains();
   add_rejection(kAuditChain, false, ranges);

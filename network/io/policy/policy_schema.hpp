@@ -53,8 +53,11 @@ struct Connection {
   Endpoint client;
 };
 
-/// Returns the table comment, which identifies the schema and the settings of the base rules.
+/// Returns the table comment, which identifies the schema and the settings of the base rules,
+/// except for the mode. The kernel cannot change a comment, so a new one replaces the table.
 std::string comment(const NodeFile& node);
+/// Returns the name of the unused counter that identifies the mode of the base rules.
+std::string mode_marker(PolicyMode mode);
 std::string group_set(std::string_view group);
 /// Returns the names of the sets of the policy's own group and of the groups that it allows.
 std::vector<std::string> group_sets(const Policy& policy);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <iterator>
+#include <ranges>
 
 #include "base/io/nft/tables.hpp"
 #include "base/io/rtnetlink.hpp"
@@ -53,11 +55,12 @@ void find_remote_members(const NodeFile& node, const PolicyPeers& peers,
   }
 }
 
-void add_remote_elements(const NodeFile& node, const PolicyPeers& peers,
-                         const PolicyContents& present, Family family, PolicyContents& wanted) {
-  if (!peers.containers_complete) wanted.remote = present.remote;
+/// Adds the elements of `present` that the peers lack, or have with another value, to
+/// `unconfirmed`.
+void add_remote_elements(const NodeFile& node, const PolicyPeers& peers, RemoteElements present,
+                         Family family, PolicyContents& wanted, RemoteElements& unconfirmed) {
   const std::set<std::string> port_sets = schema::blocked_port_sets(node);
-  std::erase_if(wanted.remote, [&port_sets](const auto& entry) {  // of blocks that were removed
+  std::erase_if(present, [&port_sets](const auto& entry) {  // of blocks that were removed
     const std::string& name = entry.first.first;
     return name.starts_with(schema::kBlockedPortsPrefix) && !port_sets.contains(name);
   });
@@ -65,6 +68,10 @@ void add_remote_elements(const NodeFile& node, const PolicyPeers& peers,
   for (const auto& [address, container] : peers.protected_containers) {
     if (address.family() != family) continue;
     wanted.remote.merge(remote_elements(address, container, peers.nodes, blocks));
+  }
+  for (const auto& [element, value] : present) {
+    const auto [entry, is_new] = wanted.remote.try_emplace(element, value);
+    if (is_new || std::exchange(entry->second, value) != value) unconfirmed.emplace(element, value);
   }
   // Each distinct entry needs a set and a rule. The clients of further entries are denied.
   std::set<std::string> excess = schema::remote_allow_sets(wanted.remote);
@@ -108,6 +115,61 @@ std::set<Prefix> ranges_in_use(const NodeFile& node, const PolicyChains& chains)
     for (const Prefix& range : schema::ranges_of(policy)) ranges.insert(range);
   }
   return ranges;
+}
+
+/// Returns the names of the sets that add_nodes() fills.
+std::vector<std::string> node_sets(const std::set<Prefix>& ranges) {
+  std::vector<std::string> names{schema::kNodes, schema::kEdges, schema::kRelays};
+  for (const Prefix& range : ranges) names.push_back(schema::range_set(range));
+  return names;
+}
+
+/// Reads the sets whose elements `peers` cannot replace.
+Result<PolicyContents> read_kept_contents(netlink::Socket& socket, nft::SetDumps& dumps,
+                                          Family family, const PolicyPeers& peers) {
+  auto sets = list_policy_sets(socket, family);
+  if (!sets) return sets.error();
+  std::erase_if(*sets, [&peers](const std::string& name) {
+    if (name == schema::kContainers) return false;
+    const bool has_containers = name == schema::kKnown || name.starts_with(schema::kGroupPrefix) ||
+                                name.starts_with(schema::kRemotePrefix);
+    return has_containers ? peers.containers_complete : peers.nodes_complete;
+  });
+  return read_policy_contents(dumps, family, *sets);
+}
+
+std::vector<IpAddress> difference(const std::set<IpAddress>& all,
+                                  const std::set<IpAddress>& except) {
+  std::vector<IpAddress> rest;
+  std::ranges::set_difference(all, except, std::back_inserter(rest));
+  return rest;
+}
+
+/// Returns the protected containers that have a host port on a node whose addresses have changed.
+RemoteChanges containers_on_changed_nodes(const PolicyPeers& peers, const NodeAddresses& previous) {
+  NodeAddresses changed;
+  std::ranges::set_symmetric_difference(previous, peers.nodes,
+                                        std::inserter(changed, changed.end()));
+  RemoteChanges containers;
+  if (changed.empty()) return containers;
+  const auto is_changed = [&](const RemoteHostPort& port) {
+    return changed.contains(port.host.address);
+  };
+  for (const auto& [address, container] : peers.protected_containers) {
+    if (std::ranges::any_of(container.host_ports, is_changed))
+      containers.emplace(address, container);
+  }
+  return containers;
+}
+
+/// Commits the messages that `write` appends, if there are any.
+template <class Write>
+Result<void> commit_changes(netlink::Socket& socket, Write write) {
+  netlink::Writer out;
+  nft::begin_batch(out, socket.next_sequence());
+  const std::size_t empty_size = out.size();
+  if (const Result<void> done = write(out); !done) return done;
+  return out.size() == empty_size ? Result<void>{} : nft::commit(socket, out);
 }
 
 /// Adds the local containers, and removes their addresses from `remote`.
@@ -177,6 +239,7 @@ bool PolicyTable::has_current_table(const NodeFile& node, Family family) {
   const auto table = nft::read_table(socket_, family, kPolicyTable);
   // Kernels before Linux 5.10 store no comment, and the table is then replaced every time.
   return table && table->there && table->flags == 0 && table->comment == schema::comment(node) &&
+         has_policy_counter(socket_, family, schema::mode_marker(node.policy_mode)) &&
          count_policy_rules(socket_, family, schema::kForwardChain) > 0;
 }
 
@@ -236,9 +299,11 @@ Result<nft::TableChange> PolicyTable::apply(const NodeFile& node, const PolicyPe
   auto largest = nft::TableChange::none;
   Memberships all_remote;
   closed_without_file_.clear();
+  unconfirmed_members_.clear();
+  unconfirmed_elements_.clear();
   for (const Family family : {Family::v4, Family::v6}) {
-    const bool knows_peers = peers.containers_complete && peers.nodes_complete;
-    const auto present = read_policy_contents(socket_, family, !knows_peers);
+    nft::SetDumps dumps{socket_, family, kPolicyTable};
+    auto present = read_kept_contents(socket_, dumps, family, peers);
     if (!present) return present.error();
     PolicyContents wanted;
     Memberships remote;
@@ -247,15 +312,22 @@ Result<nft::TableChange> PolicyTable::apply(const NodeFile& node, const PolicyPe
     const PolicyChains chains = add_local_containers(node, files, family, wanted, remote);
     keep_closed_without_file(*present, wanted);
     add_admitted(node, admitted, family, wanted);
-    for (const auto& [address, group] : remote) add_member(address, group, wanted);
+    for (const auto& [address, group] : remote) {
+      add_member(address, group, wanted);
+      if (peers.containers_complete) continue;
+      const auto peer = peers.containers.find(address);
+      if (peer == peers.containers.end() || peer->second != group)
+        unconfirmed_members_.insert(address);
+    }
     add_nodes(peers, *present, family, ranges_in_use(node, chains), wanted);
-    add_remote_elements(node, peers, *present, family, wanted);
+    add_remote_elements(node, peers, std::move(present->remote), family, wanted,
+                        unconfirmed_elements_);
     nft::TableSpec spec{kPolicyTable, family};
     if (uses_family(node, family)) {
       spec = table_spec(socket_, node, family, wanted, chains);
       all_remote.merge(remote);
     }
-    auto change = nft::reconcile_table(socket_, spec, limit);
+    auto change = nft::reconcile_table(socket_, spec, limit, dumps);
     if (!change) return change;
     largest = std::max(largest, *change);
   }
@@ -264,22 +336,26 @@ Result<nft::TableChange> PolicyTable::apply(const NodeFile& node, const PolicyPe
 }
 
 Result<nft::TableChange> PolicyTable::reconcile(const NodeFile& node, const PolicyPeers& peers,
-                                                const StateDirectory& directory) {
+                                                const StateDirectory& directory,
+                                                bool expects_change) {
   // The lock delays container launches, so it is not taken for a mere check.
-  auto needed = apply(node, peers, directory, nft::TableChange::none);
-  if (needed && *needed == nft::TableChange::none) return needed;
+  if (!expects_change && has_current_table(node, Family::v4)) {
+    auto needed = apply(node, peers, directory, nft::TableChange::none);
+    if (needed && *needed == nft::TableChange::none) return needed;
+  }
   const UniqueFd lock = directory.lock_policy();
   return apply(node, peers, directory, nft::TableChange::table);
 }
 
 void PolicyTable::update_remote_elements(netlink::Writer& out, const NodeFile& node, Family family,
-                                         const PolicyPeers& peers, const RemoteChanges& previous) {
+                                         const PolicyPeers& peers, const RemoteChanges& previous,
+                                         const NodeAddresses& previous_nodes) {
   const std::vector<EgressBlock> blocks = egress_blocks(node);
   RemoteElements removed;
   RemoteElements added;
   for (const auto& [address, before] : previous) {
     if (address.family() != family) continue;
-    if (before) removed.merge(remote_elements(address, *before, peers.nodes, blocks));
+    if (before) removed.merge(remote_elements(address, *before, previous_nodes, blocks));
     const auto after = peers.protected_containers.find(address);
     if (after == peers.protected_containers.end()) continue;
     added.merge(remote_elements(address, after->second, peers.nodes, blocks));
@@ -287,33 +363,75 @@ void PolicyTable::update_remote_elements(netlink::Writer& out, const NodeFile& n
   schema::Writer writer{out, socket_, family};
   writer.change_remote_elements(removed, true);
   writer.change_remote_elements(added, false);
+  for (const RemoteElements* const elements : {&removed, &added}) {
+    for (const auto& element : std::views::keys(*elements)) unconfirmed_elements_.erase(element);
+  }
+}
+
+/// The kernel searches its sets linearly for each message, so each set's changes share messages.
+void PolicyTable::update_members(netlink::Writer& out, Family family,
+                                 const MembershipChanges& changes) {
+  std::map<std::string, std::vector<IpAddress>> removed;  // by set
+  std::map<std::string, std::vector<IpAddress>> added;
+  for (const auto& [address, group] : changes) {
+    if (address.family() != family) continue;
+    unconfirmed_members_.erase(address);
+    const auto old = remote_.find(address);
+    const auto before = old == remote_.end() ? std::nullopt : std::optional{old->second};
+    if (before == group) continue;
+    if (before && !before->empty()) removed[schema::group_set(*before)].push_back(address);
+    if (!group) {
+      removed[schema::kKnown].push_back(address);
+      remote_.erase(old);
+      continue;
+    }
+    added[schema::kKnown].push_back(address);
+    remote_[address] = *group;
+    if (!group->empty()) added[schema::group_set(*group)].push_back(address);
+  }
+  schema::Writer writer{out, socket_, family};
+  for (const auto& [set, addresses] : removed) writer.delete_elements(set, addresses);
+  for (const auto& [set, addresses] : added) {
+    if (set != schema::kKnown) writer.add_set(set);
+    writer.add_elements(set, addresses);
+  }
 }
 
 Result<void> PolicyTable::update(const NodeFile& node, const PolicyPeers& peers,
                                  const MembershipChanges& changes, const RemoteChanges& previous) {
-  netlink::Writer out;
-  nft::begin_batch(out, socket_.next_sequence());
-  const std::size_t empty_size = out.size();
-  for (const auto& [address, group] : changes) {
-    const auto old = remote_.find(address);
-    const auto before = old == remote_.end() ? std::nullopt : std::optional{old->second};
-    if (before == group || !uses_family(node, address.family())) continue;
-    schema::Writer writer{out, socket_, address.family()};
-    if (before && !before->empty()) writer.delete_elements(schema::group_set(*before), {address});
-    if (!group) {
-      writer.delete_elements(schema::kKnown, {address});
-      remote_.erase(old);
-      continue;
+  return commit_changes(socket_, [&](netlink::Writer& out) -> Result<void> {
+    for (const Family family : families_in_use(node)) {
+      update_members(out, family, changes);
+      update_remote_elements(out, node, family, peers, previous, peers.nodes);
     }
-    writer.add_elements(schema::kKnown, {address});
-    remote_[address] = *group;
-    if (group->empty()) continue;
-    writer.add_set(schema::group_set(*group));
-    writer.add_elements(schema::group_set(*group), {address});
-  }
-  for (const Family family : families_in_use(node))
-    update_remote_elements(out, node, family, peers, previous);
-  return out.size() == empty_size ? Result<void>{} : nft::commit(socket_, out);
+    return {};
+  });
+}
+
+Result<void> PolicyTable::update_nodes(const NodeFile& node, const PolicyPeers& peers,
+                                       const NodeAddresses& previous,
+                                       const std::vector<ContainerFile>& files) {
+  const RemoteChanges moved = containers_on_changed_nodes(peers, previous);
+  return commit_changes(socket_, [&](netlink::Writer& out) -> Result<void> {
+    for (const Family family : families_in_use(node)) {
+      PolicyContents local;
+      Memberships unused;
+      const std::set<Prefix> ranges =
+          ranges_in_use(node, add_local_containers(node, files, family, local, unused));
+      nft::SetDumps dumps{socket_, family, kPolicyTable};
+      auto present = read_policy_contents(dumps, family, node_sets(ranges));
+      if (!present) return present.error();
+      PolicyContents wanted;
+      add_nodes(peers, *present, family, ranges, wanted);
+      schema::Writer writer{out, socket_, family};
+      for (const auto& [name, addresses] : wanted.sets) {
+        writer.delete_elements(name, difference(present->sets[name], addresses));
+        writer.add_elements(name, difference(addresses, present->sets[name]));
+      }
+      update_remote_elements(out, node, family, peers, moved, previous);
+    }
+    return {};
+  });
 }
 
 Result<void> PolicyTable::forget_callers(Family family, CallerKind kind) {

@@ -61,14 +61,24 @@ class PolicyTable {
   /// Returns true if the container has no group, or its chain is in effect.
   bool protects(const NodeFile& node, const ContainerFile& container);
 
-  /// Makes the tables match the container files and `peers`. Returns the largest change.
+  /// Makes the tables match the container files and `peers`. Returns the largest change. This
+  /// reads every set. `expects_change` saves a first comparison without muster-cni's lock.
   Result<nft::TableChange> reconcile(const NodeFile& node, const PolicyPeers& peers,
-                                     const StateDirectory& directory);
+                                     const StateDirectory& directory, bool expects_change);
   /// Applies changes of the peers' containers since the last reconcile(), without reading.
   /// `previous` has the former values of the changed PolicyPeers::protected_containers. After a
   /// failure, which includes a change that needs a new rule, call reconcile().
   Result<void> update(const NodeFile& node, const PolicyPeers& peers,
                       const MembershipChanges& changes, const RemoteChanges& previous);
+  /// Makes the sets of node addresses and the remote host ports match `peers`, and reads only those
+  /// sets. `previous` is the former PolicyPeers::nodes. After a failure, call reconcile().
+  Result<void> update_nodes(const NodeFile& node, const PolicyPeers& peers,
+                            const NodeAddresses& previous, const std::vector<ContainerFile>& files);
+  /// Returns true if the kernel has containers that differ from the peers, and that were kept
+  /// because the peers were incomplete.
+  bool has_unconfirmed_containers() const noexcept {
+    return !unconfirmed_members_.empty() || !unconfirmed_elements_.empty();
+  }
   /// Empties the set in which packets record callers of this kind.
   Result<void> forget_callers(Family family, CallerKind kind);
   /// Returns the remote containers that the kernel has.
@@ -87,13 +97,17 @@ class PolicyTable {
   bool has_current_table(const NodeFile& node, Family family);
   Result<nft::TableChange> apply(const NodeFile& node, const PolicyPeers& peers,
                                  const StateDirectory& directory, nft::TableChange limit);
+  void update_members(netlink::Writer& out, Family family, const MembershipChanges& changes);
   void update_remote_elements(netlink::Writer& out, const NodeFile& node, Family family,
-                              const PolicyPeers& peers, const RemoteChanges& previous);
+                              const PolicyPeers& peers, const RemoteChanges& previous,
+                              const NodeAddresses& previous_nodes);
   void keep_closed_without_file(const PolicyContents& present, PolicyContents& wanted);
 
   netlink::Socket socket_;
   netlink::Socket routes_;
   Memberships remote_;
+  std::set<IpAddress> unconfirmed_members_;
+  RemoteElements unconfirmed_elements_;
   std::set<IpAddress> closed_without_file_;
 };
 

@@ -44,14 +44,14 @@ def tenants(overlay):
 @contextlib.contextmanager
 def mode_of(overlay, node, mode, extra=""):
     """Changes the node's [policy] section temporarily. `extra` has further keys."""
-    def table_comments():
-        return re.findall('comment "muster policy.*"', node.ruleset())
+    def table_settings():
+        return re.findall(r'(comment "muster policy.*")(?s:.*?)counter (mode_\w+)', node.ruleset())
 
     def apply(wanted, keys=""):
-        before = table_comments()
+        before = table_settings()
         overlay.reconfigure(node, policy_config(wanted, keys))
         wait_until(lambda: json.loads(node.node_file_path.read_text()).get("policy_mode", "off") == wanted, "node.json has the mode")
-        wait_until(lambda: len(now := table_comments()) == (0 if wanted == "off" else 2) and not set(now) & set(before), "the kernel has the settings")
+        wait_until(lambda: len(now := table_settings()) == (0 if wanted == "off" else 2) and not set(now) & set(before), "the kernel has the settings")
 
     apply(mode, extra)
     try:
@@ -652,6 +652,47 @@ def test_modes_apply_to_running_containers(overlay, tenants):
     with client, pytest.raises(ConnectionError):
         wait_until(lambda: not client.send(b"x"), "the open connection is reset")
     assert [connect_tcp(caller, db.address, 80) for caller in (web, other)] == [ALLOWED, REFUSED]
+
+
+def test_change_of_mode_keeps_the_table(overlay, tenants):
+    node = tenants[0].node
+    handle = node.sh("nft -a list table ip muster_policy").splitlines()[0]
+    with mode_of(overlay, node, "audit"):
+        assert node.sh("nft -a list table ip muster_policy").splitlines()[0] == handle
+
+
+@pytest.mark.timed
+def test_plugin_applies_the_mode_of_its_node_file_until_the_daemon_corrects_it(overlay, tenants):
+    db, web, other = tenants
+    node, current = db.node, db.node.node_file_path.read_text()
+
+    def attach_in_audit_mode():
+        node.node_file_path.write_text(current.replace('"enforce"', '"audit"'))
+        try:
+            overlay.attach(node, "new", "new")
+        finally:
+            node.node_file_path.write_text(current)
+
+    with daemon_killed(overlay, node):
+        attach_in_audit_mode()
+        assert connect_tcp(other, db.address, 80) == ALLOWED
+        overlay.attach(node, "next", "next")
+        assert [connect_tcp(caller, db.address, 80) for caller in (web, other)] == [ALLOWED, REFUSED]
+    attach_in_audit_mode()
+    start = time.monotonic()
+    wait_until(lambda: connect_tcp(other, db.address, 80) == REFUSED, "the daemon restores its mode", interval=0.01)
+    check_duration("the repair", time.monotonic() - start, 0.3)
+
+
+@pytest.mark.timed
+def test_restart_removes_a_task_that_only_the_kernel_knows(overlay, tenants):
+    node, ended = tenants[0].node, "9.0.200.2"
+    with daemon_killed(overlay, node):
+        for name in ("known", "group_web", "remote_protected"):
+            node.sh(f"nft add element ip muster_policy {name} {{ {ended} }}")
+    start = time.monotonic()
+    wait_until(lambda: ended not in node.ruleset(), "the task is removed")
+    check_duration("the removal", time.monotonic() - start, 20)  # the periodic check follows after 30 s
 
 
 def task_labels(group="", allow=""):
