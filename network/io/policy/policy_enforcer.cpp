@@ -229,7 +229,9 @@ bool PolicyEnforcer::Worker::has_rules_for(const NodeFile& node) const {
 }
 
 void PolicyEnforcer::Worker::update_nodes(const NodeAddresses& previous) {
-  if (!table_->update_nodes(settings_.node, peers_, previous, *containers_)) reconcile(true);
+  const auto change = table_->update_nodes(settings_.node, peers_, previous, *containers_);
+  if (!change || *change == NodeChange::restrictive) sweep_due_ = true;
+  if (!change) reconcile(true);
 }
 
 void PolicyEnforcer::Worker::configure(Settings settings) {
@@ -243,14 +245,13 @@ void PolicyEnforcer::Worker::configure(Settings settings) {
   peers_.nodes_complete = settings_.nodes_complete;
   if (is_on()) {
     if (!link_events_ && !docker_subnets(settings_.node, Family::v4).empty()) watch_links();
-    sweep_due_ = true;
-    if (!is_incremental) {
-      reconcile();
-    } else if (settings_.containers_complete && table_->has_unconfirmed_containers()) {
-      reconcile(true);
-    } else {
+    if (is_incremental &&
+        !(settings_.containers_complete && table_->has_unconfirmed_containers())) {
       update_nodes(previous_nodes);
       apply_task_labels();  // they depend on the completeness of the state
+    } else {
+      sweep_due_ = true;
+      reconcile(is_incremental);
     }
   } else {
     turn_off();

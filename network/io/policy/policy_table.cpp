@@ -408,11 +408,13 @@ Result<void> PolicyTable::update(const NodeFile& node, const PolicyPeers& peers,
   });
 }
 
-Result<void> PolicyTable::update_nodes(const NodeFile& node, const PolicyPeers& peers,
-                                       const NodeAddresses& previous,
-                                       const std::vector<ContainerFile>& files) {
+Result<NodeChange> PolicyTable::update_nodes(const NodeFile& node, const PolicyPeers& peers,
+                                             const NodeAddresses& previous,
+                                             const std::vector<ContainerFile>& files) {
   const RemoteChanges moved = containers_on_changed_nodes(peers, previous);
-  return commit_changes(socket_, [&](netlink::Writer& out) -> Result<void> {
+  // A new address is a further allowed caller, unless an egress block or a host port covers it.
+  bool restricts = !moved.empty() || (!node.policy_egress_deny.empty() && previous != peers.nodes);
+  const auto done = commit_changes(socket_, [&](netlink::Writer& out) -> Result<void> {
     for (const Family family : families_in_use(node)) {
       PolicyContents local;
       Memberships unused;
@@ -425,13 +427,17 @@ Result<void> PolicyTable::update_nodes(const NodeFile& node, const PolicyPeers& 
       add_nodes(peers, *present, family, ranges, wanted);
       schema::Writer writer{out, socket_, family};
       for (const auto& [name, addresses] : wanted.sets) {
-        writer.delete_elements(name, difference(present->sets[name], addresses));
+        const std::vector<IpAddress> removed = difference(present->sets[name], addresses);
+        restricts = restricts || !removed.empty();
+        writer.delete_elements(name, removed);
         writer.add_elements(name, difference(addresses, present->sets[name]));
       }
       update_remote_elements(out, node, family, peers, moved, previous);
     }
     return {};
   });
+  if (!done) return done.error();
+  return restricts ? NodeChange::restrictive : NodeChange::permissive;
 }
 
 Result<void> PolicyTable::forget_callers(Family family, CallerKind kind) {

@@ -42,6 +42,11 @@ struct PolicyPeers {
   bool nodes_complete = false;
 };
 
+enum class NodeChange : std::uint8_t {
+  permissive,   // all open connections are still allowed
+  restrictive,  // some may not be
+};
+
 /// The nftables tables of network policy (`nft list table ip muster_policy`). After DNAT, a verdict
 /// map sends each new connection to the chain of its destination, which has one rule for each
 /// allowed source. A group is a set of addresses.
@@ -72,8 +77,9 @@ class PolicyTable {
                       const MembershipChanges& changes, const RemoteChanges& previous);
   /// Makes the sets of node addresses and the remote host ports match `peers`, and reads only those
   /// sets. `previous` is the former PolicyPeers::nodes. After a failure, call reconcile().
-  Result<void> update_nodes(const NodeFile& node, const PolicyPeers& peers,
-                            const NodeAddresses& previous, const std::vector<ContainerFile>& files);
+  Result<NodeChange> update_nodes(const NodeFile& node, const PolicyPeers& peers,
+                                  const NodeAddresses& previous,
+                                  const std::vector<ContainerFile>& files);
   /// Returns true if the kernel has containers that differ from the peers, and that were kept
   /// because the peers were incomplete.
   bool has_unconfirmed_containers() const noexcept {

@@ -12,6 +12,7 @@ from testkit.policy import ALLOWED, DUAL_STACK_NETWORK, REFUSED, PolicyOverlay, 
 CONFIG = policy_config(network=f'{DUAL_STACK_NETWORK}allow_from = ["10.71.0.0/24"]\n')
 WITHOUT_NETWORK = policy_config("", network="")
 CONTAINERS = 4000
+STARTUP_SECONDS = 12  # a new daemon checks all open connections after 10 s
 REMOTE_AGENT = "10.72.0.1"
 
 
@@ -24,6 +25,11 @@ def overlay():
 
 def elements(node, name, kind="set"):
     return node.run("nft", "list", kind, "ip", "muster_policy", name).stdout.replace(",", " ").split()
+
+
+def wait_for_reset(client):
+    with pytest.raises(ConnectionError):
+        wait_until(lambda: not client.send(b"x"), "the open connection is reset")
 
 
 def policy_thread_seconds(node):
@@ -54,8 +60,13 @@ def test_nodes_and_edges_are_admitted_until_they_lose_that_role(overlay):
     assert verdicts() == [REFUSED, REFUSED]
     new.start()
     wait_until(lambda: verdicts() == [ALLOWED, ALLOWED], "the new edge node is admitted")
-    new.restart(WITHOUT_NETWORK)
-    wait_until(lambda: verdicts() == [ALLOWED, REFUSED], "the node is no edge node")
+    with new.open_socket(timeout=30) as client:
+        client.connect((servers[1].address, 80))
+        time.sleep(STARTUP_SECONDS)
+        assert client.send(b"x")
+        new.restart(WITHOUT_NETWORK)
+        wait_for_reset(client)
+    assert verdicts() == [ALLOWED, REFUSED]
     new.address = "10.71.0.102"  # its connections keep the old address
     new.restart(WITHOUT_NETWORK)
     wait_until(lambda: verdicts() == [REFUSED, REFUSED], "the old address belongs to no node")
@@ -80,6 +91,21 @@ def test_ranges_and_host_ports_cover_the_gateway_of_a_node_while_it_has_one(over
     new.restart(CONFIG)
     wait_until(lambda: has_docker_gateway() == [False, False], "the address may belong to a container again")
     assert {"10.71.0.2", "9.0.2.1"} <= set(elements(first, "remote_tcp_ports", "map"))
+
+
+def test_egress_block_ends_a_connection_to_a_host_that_becomes_a_node():
+    require_ipv6()
+    with PolicyOverlay(1, policy_config(extra='egress_deny = ["@nodes:8000"]')) as overlay:
+        web = overlay.launch(overlay.nodes[0], "web", "web")
+        new = overlay.add_node(WITHOUT_NETWORK, start=False)
+        with new.open_socket() as server, web.open_socket(timeout=30) as client:
+            server.bind(("", 8000))
+            server.listen()
+            client.connect((new.address, 8000))
+            time.sleep(STARTUP_SECONDS)
+            assert client.send(b"x")
+            new.start()
+            wait_for_reset(client)
 
 
 def test_failed_update_of_the_nodes_is_repaired(overlay):
