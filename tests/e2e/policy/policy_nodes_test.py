@@ -98,6 +98,7 @@ def test_egress_block_ends_a_connection_to_a_host_that_becomes_a_node():
     with PolicyOverlay(1, policy_config(extra='egress_deny = ["@nodes:8000"]')) as overlay:
         web = overlay.launch(overlay.nodes[0], "web", "web")
         new = overlay.add_node(WITHOUT_NETWORK, start=False)
+        wait_until(lambda: web.reaches(new.address), "the node's earlier ARP requests for its seed have expired")
         with new.open_socket() as server, web.open_socket(timeout=30) as client:
             server.bind(("", 8000))
             server.listen()
