@@ -51,7 +51,7 @@ BOOST_DESCRIBE_STRUCT(Vip, (),
 using Vips = std::vector<Vip>;
 
 /// A Vip with the numbers of its backends instead of their list.
-struct VipSummary {
+struct VipCounts {
   std::string vip;
   std::string protocol;
   std::string address;
@@ -59,11 +59,11 @@ struct VipSummary {
   std::uint64_t backends = 0;
   std::uint64_t active_backends = 0;  // those that receive new connections
 };
-BOOST_DESCRIBE_STRUCT(VipSummary, (),
+BOOST_DESCRIBE_STRUCT(VipCounts, (),
                       (vip, protocol, address, connections, backends, active_backends))
 
 /// `/v1/vips?summary=true`
-using VipSummaries = std::vector<VipSummary>;
+using VipCountsList = std::vector<VipCounts>;
 
 struct TaskPort {
   std::string name;

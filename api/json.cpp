@@ -64,6 +64,7 @@ class JsonTree {
     sizes_.pop_back();
   }
   void key(std::string_view name) { stack_.push_key(name); }
+  void plain_key(std::string_view name) { key(name); }
   void text(std::string_view value) { next().push_string(value); }
   void number(std::int64_t value) { next().push_int64(value); }
   void number(std::uint64_t value) { next().push_uint64(value); }
@@ -99,7 +100,10 @@ struct Writer {
 
   void write(const std::map<std::string, std::uint64_t>& counts) {
     out.open('{');
-    for (const auto& [key, count] : counts) write_member(key, count);
+    for (const auto& [key, count] : counts) {
+      out.key(key);
+      write(count);
+    }
     out.close('}');
   }
 
@@ -141,7 +145,7 @@ struct Writer {
 
   template <class T>
   void write_member(std::string_view key, const T& value) {
-    out.key(key);
+    out.plain_key(key);
     write(value);
   }
 
@@ -282,7 +286,7 @@ MUSTER_SERVE(Task);
 MUSTER_READ_WRITE(Tasks);
 MUSTER_SERVE(Vip);
 MUSTER_SERVE(VipReports);
-MUSTER_SERVE(VipSummaries);
+MUSTER_SERVE(VipCountsList);
 MUSTER_READ_WRITE(Vips);
 MUSTER_WRITE(CheckReport);
 MUSTER_WRITE(Comparison);

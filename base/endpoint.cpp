@@ -104,12 +104,13 @@ bool IpAddress::is_unicast() const noexcept {
 
 std::string IpAddress::to_string() const {
   if (is_v6()) return v6_text(octets_);
-  std::string text;
+  std::array<char, sizeof "255.255.255.255"> text{};
+  char* end = text.data();
   for (const std::uint8_t octet : octets()) {
-    if (!text.empty()) text += '.';
-    text += std::to_string(octet);
+    end = std::to_chars(end, end + 3, octet).ptr;
+    *end++ = '.';
   }
-  return text;
+  return {text.data(), end - 1};
 }
 
 std::optional<Endpoint> Endpoint::parse(std::string_view text) noexcept {
@@ -125,9 +126,11 @@ std::optional<Endpoint> Endpoint::parse(std::string_view text) noexcept {
 }
 
 std::string to_string(const Endpoint& endpoint) {
-  const std::string address = endpoint.address.to_string();
-  const std::string port = std::to_string(endpoint.port.number());
-  return endpoint.address.is_v6() ? '[' + address + "]:" + port : address + ':' + port;
+  std::string text = endpoint.address.to_string();
+  if (endpoint.address.is_v6()) text = '[' + text + ']';
+  text += ':';
+  text += std::to_string(endpoint.port.number());
+  return text;
 }
 
 std::string to_string(const Vip& vip) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <cstddef>
 #include <cstring>
 #include <tuple>
@@ -37,10 +38,6 @@ void each_data(NodeView node, std::uint16_t rtype, Visit visit) {
   if (set) set->each_served([&](std::size_t row) { visit(std::string_view{set->data(row)}); });
 }
 
-std::string shown(std::uint16_t rtype, std::string_view data) {
-  return data_text(rtype, std::as_bytes(std::span{data}), 0, data.size());
-}
-
 std::string port_of(std::string_view srv) {
   const auto octet = [&](std::size_t at) {
     return static_cast<unsigned>(static_cast<unsigned char>(srv[at]));
@@ -50,13 +47,16 @@ std::string port_of(std::string_view srv) {
 
 /// Appends an address, or an SRV record's target in the form of Mesos-DNS: `host.:port`.
 void append_value(std::uint16_t rtype, std::string_view data, std::string& text) {
-  if (rtype != type::kSrv) {
-    text += shown(rtype, data);
-    return;
+  const std::byte* const bytes = std::as_bytes(std::span{data}).data();
+  if (rtype == type::kA) {
+    text += IpAddress{read_as<IpAddress::V4>(bytes)}.to_string();
+  } else if (rtype == type::kAaaa) {
+    text += IpAddress{read_as<IpAddress::V6>(bytes)}.to_string();
+  } else {
+    append_wire_text(data.substr(kSrvFixed), text);
+    text += ':';
+    text += port_of(data);
   }
-  append_wire_text(data.substr(kSrvFixed), text);
-  text += ':';
-  text += port_of(data);
 }
 
 std::vector<std::string> all(const std::byte* node, std::uint16_t rtype) {
@@ -97,65 +97,91 @@ void put_task(JsonWriter& json, const Task& task, const Suffixes& suffixes) {
   json.close(']').close('}');
 }
 
-/// The names that have records of one type, with the JSON text of each.
-class NamedSets {
+/// The names of the domain, sorted as in Mesos-DNS's output.
+class SortedNames {
  public:
-  explicit NamedSets(std::uint16_t rtype) : rtype_{rtype} {}
-
-  void add(NodeView node) {
-    std::size_t count = 0;
-    each_data(node, rtype_, [&](std::string_view data) {
-      if (count == values_.size()) values_.emplace_back();
-      values_[count].clear();
-      append_value(rtype_, data, values_[count++]);
+  explicit SortedNames(const ZoneSnapshot& zones) {
+    constexpr std::size_t kBytesPerName = 64;
+    entries_.reserve(zones.size());
+    names_.reserve(zones.size() * kBytesPerName);
+    zones.for_each([this](NodeView node) {
+      if (node.zone() == 0) add(node);  // the domain is the first zone
     });
-    if (count == 0) return;
-    const auto values = std::span{values_}.first(count);
-    std::ranges::sort(values);
-    name_.clear();
-    append_wire_text(node.name(), name_);
-    Entry& entry = entries_.emplace_back();
-    for (std::size_t i = 0; i < entry.start.size() * sizeof(std::uint64_t); ++i) {
-      std::uint64_t& word = entry.start[i / sizeof(std::uint64_t)];
-      word = word << 8U | (i < name_.size() ? static_cast<unsigned char>(name_[i]) : 0U);
-    }
-    entry.name_at = names_.size();
-    names_ += name_;
-    names_ += '\0';
-    entry.text_at = texts_.written().size() + (entries_.size() > 1 ? 1 : 0);  // behind the comma
-    texts_.key(name_).texts(values);
-    entry.text_size = texts_.written().size() - entry.text_at;
+    std::ranges::sort(entries_, [this](const Entry& a, const Entry& b) {
+      return a.start != b.start ? a.start < b.start : name_of(a) < name_of(b);
+    });
   }
 
-  std::size_t bytes() const { return texts_.written().size(); }
+  /// An upper bound, unless names need escapes.
+  std::size_t max_bytes() const { return max_bytes_; }
 
-  /// Writes one object, sorted by name as Mesos-DNS does.
-  void write(JsonWriter& json) {
-    std::ranges::sort(entries_, [this](const Entry& a, const Entry& b) {
-      if (a.start != b.start) return a.start < b.start;
-      return std::strcmp(&names_[a.name_at], &names_[b.name_at]) < 0;
-    });
+  /// Writes an object with the values of each name that has records of this type.
+  void write(std::uint16_t rtype, JsonWriter& json) const {
+    constexpr std::size_t kPrefetchDistance = 8;
+    std::vector<std::string> values;  // its strings are reused
     json.open('{');
-    for (const Entry& entry : entries_) {
-      json.raw(texts_.written().substr(entry.text_at, entry.text_size));
+    for (std::size_t i = 0; i < entries_.size(); ++i) {
+      const Entry& ahead = entries_[std::min(i + kPrefetchDistance, entries_.size() - 1)];
+      if ((ahead.types & type_bit(rtype)) != 0) {
+        __builtin_prefetch(ahead.node);
+        __builtin_prefetch(&names_[ahead.name_at]);
+      }
+      if ((entries_[i].types & type_bit(rtype)) == 0) continue;
+      std::size_t count = 0;
+      each_data(NodeView{entries_[i].node}, rtype, [&](std::string_view data) {
+        if (count == values.size()) values.emplace_back();
+        values[count].clear();
+        append_value(rtype, data, values[count++]);
+      });
+      const auto used = std::span{values}.first(count);
+      std::ranges::sort(used);
+      json.key(name_of(entries_[i])).texts(used);
     }
     json.close('}');
   }
 
  private:
   struct Entry {
-    std::array<std::uint64_t, 2> start;  // of the name; it decides most comparisons
-    std::size_t name_at;
-    std::size_t text_at;
-    std::size_t text_size;
+    std::pair<std::uint64_t, std::uint64_t> start;  // of the name; it decides most comparisons
+    const std::byte* node;
+    std::uint32_t name_at;  // CatalogOptions::max_names keeps all names below 4 GiB
+    std::uint16_t name_size;
+    std::uint8_t types;
   };
 
-  std::uint16_t rtype_;
+  static std::uint8_t type_bit(std::uint16_t rtype) {
+    return rtype == type::kA ? 1 : rtype == type::kAaaa ? 2 : 4;
+  }
+  std::string_view name_of(const Entry& entry) const {
+    return {&names_[entry.name_at], entry.name_size};
+  }
+
+  void add(NodeView node) {
+    constexpr std::size_t kMaxAddressBytes = 48;
+    std::uint8_t types = 0;
+    for (const std::uint16_t rtype : {type::kA, type::kAaaa, type::kSrv}) {
+      const auto set = node.served(rtype);
+      if (!set) continue;
+      types |= type_bit(rtype);
+      max_bytes_ += node.name().size() + kMaxAddressBytes +
+                    set->served() * (rtype == type::kSrv ? Name::kMaxWireSize : kMaxAddressBytes);
+    }
+    if (types == 0) return;
+    const std::size_t at = names_.size();
+    append_wire_text(node.name(), names_);
+    std::array<std::uint64_t, 2> start{};
+    std::memcpy(start.data(), &names_[at], std::min(sizeof start, names_.size() - at));
+    static_assert(std::endian::native == std::endian::little);
+    entries_.push_back({.start = {std::byteswap(start[0]), std::byteswap(start[1])},
+                        .node = node.data(),
+                        .name_at = static_cast<std::uint32_t>(at),
+                        .name_size = static_cast<std::uint16_t>(names_.size() - at),
+                        .types = types});
+  }
+
   std::vector<Entry> entries_;
   std::string names_;
-  JsonWriter texts_;
-  std::string name_;  // these two buffers are reused for each node
-  std::vector<std::string> values_;
+  std::size_t max_bytes_ = 0;
 };
 
 }  // namespace
@@ -270,22 +296,17 @@ std::string enumerate(std::span<const std::shared_ptr<const Framework>> framewor
 }
 
 std::string axfr(const ZoneSnapshot& zones, const MesosDnsSettings& settings) {
-  std::array<std::pair<const char*, NamedSets>, 3> kinds{{{"As", NamedSets{type::kA}},
-                                                          {"AAAAs", NamedSets{type::kAaaa}},
-                                                          {"SRVs", NamedSets{type::kSrv}}}};
-  zones.for_each([&kinds](NodeView node) {
-    if (node.zone() != 0) return;  // the domain is the first zone
-    for (auto& [key, sets] : kinds) sets.add(node);
-  });
-  std::size_t bytes = 1'024;  // the other keys
-  for (const auto& [key, sets] : kinds) bytes += sets.bytes();
+  constexpr std::size_t kHeaderBytes = 1'024;
+  const SortedNames names{zones};
   JsonWriter json;
-  json.reserve(bytes);
+  json.reserve(kHeaderBytes + names.max_bytes());
   json.open('{').key("TTL").number(settings.ttl).key("Serial").number(zones.serial());
   json.key("RefreshSeconds").number(settings.refresh_seconds);
   json.key("Mname").text(settings.soa_mname).key("Rname").text(settings.soa_rname);
   json.key("Domain").text(settings.domain).key("Records").open('{');
-  for (auto& [key, sets] : kinds) sets.write(json.key(key));
+  names.write(type::kA, json.key("As"));
+  names.write(type::kAaaa, json.key("AAAAs"));
+  names.write(type::kSrv, json.key("SRVs"));
   json.close('}').close('}');
   return json.take();
 }

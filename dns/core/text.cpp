@@ -292,16 +292,23 @@ std::string wire_text(std::string_view wire) {
 void append_wire_text(std::string_view wire, std::string& text) {
   const std::size_t start = text.size();
   text += wire.substr(1);
-  unsigned escapes = wire.size() == 1 ? 1 : 0;
-  for (std::size_t at = 0; at + 1 < wire.size();) {
-    const std::size_t size = static_cast<unsigned char>(wire[at]);
-    for (const char c : wire.substr(at + 1, size)) {
-      escapes |= static_cast<unsigned>(c <= ' ') | static_cast<unsigned>(c > '~') |
-                 static_cast<unsigned>(c == '.') | static_cast<unsigned>(c == '\\');
+  char* const name = &text[start];
+  const std::size_t size = text.size() - start;
+  // Each length byte becomes a dot. It first becomes a letter, so that one loop checks all labels.
+  const auto set_separators = [&](char separator) {
+    for (std::size_t at = 0; at < size;) {
+      at += static_cast<unsigned char>(wire[at]) + std::size_t{1};
+      name[at - 1] = separator;
     }
-    text[start + at + size] = '.';
-    at += size + 1;
+  };
+  set_separators('a');
+  unsigned char escapes = size == 0 ? 1 : 0;
+  for (const char c : std::string_view{name, size}) {
+    escapes |= static_cast<unsigned char>(static_cast<unsigned char>(c - '!') > '~' - '!');
+    escapes |= static_cast<unsigned char>(c == '.');
+    escapes |= static_cast<unsigned char>(c == '\\');
   }
+  set_separators('.');
   if (escapes != 0) text.replace(start, std::string::npos, wire_text(wire));
 }
 
