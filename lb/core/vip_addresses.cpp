@@ -1,5 +1,6 @@
 #include "lb/core/vip_addresses.hpp"
 
+#include <algorithm>
 #include <iterator>
 #include <variant>
 
@@ -244,6 +245,7 @@ std::vector<Vip> VipAddresses::vips() const {
   std::vector<Vip> all;
   all.reserve(claims_.size());
   for (const auto& entry : claims_) all.push_back(entry.first);
+  std::ranges::sort(all);
   return all;
 }
 

@@ -6,6 +6,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -77,6 +78,11 @@ class VipAddresses {
     std::size_t static_backends = 0;
     friend bool operator==(const Users&, const Users&) = default;
   };
+  struct VipHash {
+    std::size_t operator()(const Vip& vip) const noexcept {
+      return std::hash<IpAddress>{}(vip.endpoint.address) + vip.endpoint.port.number();
+    }
+  };
   /// True for a former allocation, which therefore sorts last.
   using ClaimKey = std::pair<bool, VipLabel>;
 
@@ -97,8 +103,9 @@ class VipAddresses {
   std::map<IpAddress, Users> users_;  // only used addresses
   std::map<VipName, VipAllocation> allocations_;
   std::map<VipName, std::vector<IpAddress>> former_;
-  std::map<Vip, std::map<ClaimKey, const Declaration*>> claims_;  // no inner map is empty
-  std::set<VipLabel> excluded_;                                   // by kMaxVips
+  /// No inner map is empty. The status of one VIP takes some twenty lookups.
+  std::unordered_map<Vip, std::map<ClaimKey, const Declaration*>, VipHash> claims_;
+  std::set<VipLabel> excluded_;  // by kMaxVips
   std::set<VipLabel> rejected_;
   std::set<VipLabel> dual_stack_;
 };
