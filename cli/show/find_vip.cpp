@@ -138,7 +138,7 @@ std::vector<std::string> candidate_apps(const api::Vips& vips, std::string_view 
 
 std::string why_no_vip(const Target& target, std::string_view name) {
   if (std::string unknown = not_known_yet(target); !unknown.empty()) return unknown;
-  const auto vips = fetch_or_empty<api::Vips>(target, kVipSummariesPath);
+  const auto vips = fetch_or_empty<api::Vips>(target, kVipCountsPath);
   for (const std::string& candidate : candidate_apps(vips, name)) {
     if (const auto app = fetch_app(target, candidate)) return explain_missing_vip(*app);
   }

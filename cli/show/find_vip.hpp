@@ -17,7 +17,7 @@ inline std::string label_of(const api::Vip& vip) {
 }
 
 /// Lists all VIPs without their backends. The response also parses as api::Vips.
-inline constexpr const char* kVipSummariesPath = "/v1/vips?summary=true";
+inline constexpr const char* kVipCountsPath = "/v1/vips?summary=true";
 
 /// Those that `name` may mean: `web`, `web.marathon`, the whole domain name, the address, each with
 /// or without port and `/tcp` or `/udp`, and its label `/shop/web`. An exact match hides looser

@@ -31,9 +31,9 @@ std::string frame(const std::string& text, const TopOptions& options) {
   return "\x1b[H\x1b[2J" + fit(text, rows, size.ws_col);
 }
 
-api::VipSummaries read_summaries(const boost::json::value& response) {
-  auto summaries = api::from_json<api::VipSummaries>(response);
-  if (std::ranges::any_of(summaries, &api::VipSummary::backends)) return summaries;
+api::VipCountsList read_summaries(const boost::json::value& response) {
+  auto summaries = api::from_json<api::VipCountsList>(response);
+  if (std::ranges::any_of(summaries, &api::VipCounts::backends)) return summaries;
   // A daemon of 0.9.0 lists the backends instead of counting them.
   const auto vips = api::from_json<api::Vips>(response);
   for (auto&& [summary, vip] : std::views::zip(summaries, vips)) {
@@ -47,10 +47,10 @@ api::VipSummaries read_summaries(const boost::json::value& response) {
 
 class Top {
  public:
-  std::vector<Row> sample(const api::VipSummaries& vips, double now, bool stepped) {
+  std::vector<Row> sample(const api::VipCountsList& vips, double now, bool stepped) {
     std::map<std::string, ConnectionRate> seen;
     std::vector<Row> rows;
-    for (const api::VipSummary& vip : vips) {
+    for (const api::VipCounts& vip : vips) {
       Row row{label_of(vip.vip, vip.protocol),
               vip.address,
               {},
@@ -119,10 +119,10 @@ int top(const Target& target, const TopOptions& options) {
     const auto response = ask_daemon(target, "/v1/status");
     if (!response) return complain(response.error().line);
     const auto status = api::from_json<api::Status>(*response);
-    const auto listed = ask_daemon(target, kVipSummariesPath);
+    const auto listed = ask_daemon(target, kVipCountsPath);
     // While the node has no state, the first line says why.
     if (!listed && not_known_yet(target).empty()) return complain(listed.error().line);
-    const auto vips = listed ? read_summaries(*listed) : api::VipSummaries{};
+    const auto vips = listed ? read_summaries(*listed) : api::VipCountsList{};
     const std::chrono::duration<double> now = Clock::now().time_since_epoch();
     auto rows = samples.sample(vips, now.count(), status.lb.driver == "ipvs");
     const std::string summary = head(status, rows);

@@ -410,7 +410,10 @@ int trace(const Target& target, const TraceOptions& options) {
   if (what.starts_with('/') && what.find(':') == std::string::npos) {
     const auto app = fetch_app(target, what, true);
     if (app) return trace_app(target, options, *app, ways);
-    if (app.error().status == kHttpNotFound) unknown_app = app.error().line;
+    constexpr unsigned kFirstServerError = 500;
+    const unsigned status = app.error().status;
+    if (status == 0 || status >= kFirstServerError) return complain(target, app.error());
+    if (status == kHttpNotFound) unknown_app = app.error().line;
   }
   const std::string name =
       is_url(what) ? url->host + ':' + std::to_string(url->port.number()) + "/tcp" : what;

@@ -109,7 +109,7 @@ api::Vip describe_vip(const lb::Balancer::VipStatus& vip) {
   return listed;
 }
 
-api::VipSummary summarize_vip(const lb::Balancer::VipStatus& vip) {
+api::VipCounts summarize_vip(const lb::Balancer::VipStatus& vip) {
   const auto is_active = [](const auto& backend) { return backend.weight > 0; };
   return {.vip = full_name_of(vip),
           .protocol = std::string{to_string(vip.vip.protocol)},
@@ -208,6 +208,7 @@ std::size_t count_backends(const lb::Balancer& balancer, const std::vector<Vip>&
   std::size_t backends = 0;
   for (const Vip& vip : vips) {
     backends += std::max<std::size_t>(balancer.table().count_backends(vip), 1);
+    if (backends > kMaxLookupItems) break;
   }
   return backends;
 }

@@ -20,7 +20,7 @@ namespace muster::daemon {
 
 api::Vip describe_vip(const lb::Balancer::VipStatus&);
 /// Needs only what Balancer::brief_statuses_of() sets.
-api::VipSummary summarize_vip(const lb::Balancer::VipStatus&);
+api::VipCounts summarize_vip(const lb::Balancer::VipStatus&);
 /// Leaves `health_reason` empty.
 api::Task describe_task(const Task&);
 
@@ -64,7 +64,7 @@ class VipFilter {
   VipQuery::Match min_match_ = VipQuery::Match::without_framework;
 };
 
-/// Counts the backends of the VIPs, and at least one for each.
+/// Counts the backends of the VIPs, and at least one for each. It stops above kMaxLookupItems.
 std::size_t count_backends(const lb::Balancer& balancer, const std::vector<Vip>& vips);
 /// Counts each task by the size of its record, and at least once. A task with many ports costs as
 /// much as many tasks.
@@ -76,6 +76,7 @@ struct TaskFilter {
   std::string node;  // an address or the ID of the Mesos agent
   AppName app;
   std::string id;
+  bool empty() const noexcept { return vip.empty() && node.empty() && app.empty() && id.empty(); }
   /// Returns a superset of the matching tasks, sorted by key, with all that `app` must note.
   StoredTasks candidates(const TaskIndex& index, std::size_t limit = TaskIndex::kNoLimit) const;
   bool matches(const Task&) const;

@@ -1,5 +1,6 @@
 // /v1/tasks: the tasks of the cluster.
 
+#include <algorithm>
 #include <limits>
 #include <map>
 #include <string>
@@ -14,6 +15,9 @@
 
 namespace muster::daemon {
 namespace {
+
+/// So few tasks are a lookup, however large each is.
+constexpr std::size_t kMaxFirstTasks = 100;
 
 /// Selects tasks by a part of their ID.
 struct TaskSearch {
@@ -58,7 +62,11 @@ void add_tasks_route(Router& router, const QueryModule::Dependencies& modules) {
       search.limit = *limit;
     }
     TaskFilter filter = parse_task_filter(request, modules);
-    auto candidates = admitted_candidates(request, filter, modules.state.task_index());
+    const TaskIndex& index = modules.state.task_index();
+    const bool takes_first =
+        filter.empty() && search.text.empty() && search.limit <= kMaxFirstTasks;
+    auto candidates =
+        takes_first ? index.all(search.limit) : admitted_candidates(request, filter, index);
     if (!candidates) return Queue::lists;
     std::map<TaskKey, std::string> reasons;
     for (const auto& task : *candidates) modules.scheduler.add_health_reason(task->key(), reasons);
