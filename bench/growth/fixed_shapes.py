@@ -3,6 +3,7 @@
 Unless noted, the cluster has 100,000 tasks in apps of ten, and a cost is the daemon's CPU time. MUSTER_BACKENDS sets another size.
 """
 import contextlib
+import copy
 import dataclasses
 import functools
 import statistics
@@ -16,6 +17,7 @@ from growth.seeds import in_cluster
 from growth.shape import Shape
 from growth.shaped_node import ShapedNode, cluster_size, running_cluster
 from growth.watchers import muster_watchers
+from one_daemon import MISSING_RELEASE, RELEASE_BASELINE, released_program
 
 CHEAP_SECONDS, CHEAP_REPEATS = 0.02, 9  # a sample of a cheap operation is the median of several runs
 WIDE_APP_SHARE = 0.3  # of the usual cluster's backends
@@ -45,6 +47,14 @@ class Nodes:
             self.run(self._nodes[shape], "/v1/tasks?app=app7")  # the first lookup builds an index
         return self._nodes[shape]
 
+    @functools.cached_property
+    def released(self) -> "Nodes":
+        """Runs the daemon and the commands of the last release."""
+        program, bench = released_program(), copy.copy(self.bench)
+        assert program is not None
+        bench.build_dir = program.parent
+        return Nodes(bench, self._stack)
+
     def with_wide_app(self, vips_per_task: int) -> ShapedNode:
         backends = int(self.size * WIDE_APP_SHARE)
         return self.get(backends=backends, queried_tasks=backends // vips_per_task, queried_vips=vips_per_task)
@@ -67,7 +77,6 @@ Sample = tuple[float, float]  # the measured figure, and that of its baseline
 
 @dataclasses.dataclass
 class Case:
-    """Without a `baseline`, the second figure of a sample is the target."""
     description: str
     baseline: str
     target: float
@@ -175,6 +184,10 @@ def top_share(nodes: Nodes) -> float:
     return (longer - first) / (TOP_REFRESHES * TOP_INTERVAL_SECONDS) * 100
 
 
+def against_release(description: str, cost: Callable[[Nodes], float], unit: str = "ms") -> Case:
+    return Case(f"{description}, command and daemon", RELEASE_BASELINE, 0.2, lambda nodes: (cost(nodes), cost(nodes.released)), unit)
+
+
 # The cases that change tasks or leave a queue behind come last.
 CASES = {f"growth.shape.{name}": case for name, case in {
     "many-vips.wait": many_vips("muster wait app7 --timeout 60s"),
@@ -190,8 +203,8 @@ CASES = {f"growth.shape.{name}": case for name, case in {
     "scan.vip-address": scan("the tasks of a VIP, by its address", "/v1/tasks?vip=VIP_ADDRESS", "/v1/tasks?vip=app7"),
     "unknown.task": Case("`/v1/connections` for an unknown task", "An unknown ID in /v1/tasks", 3,
                          lambda nodes: (nodes.milliseconds(nodes.get(), "/v1/connections?task=unknown"), nodes.milliseconds(nodes.get(), "/v1/tasks?id=unknown"))),
-    "unknown.vip": Case("`muster vip` with an unknown name, command and daemon", "", 1, lambda nodes: (total_seconds(nodes, "muster vip unknown") * 1000, 70)),
-    "top": Case("share of a core for `muster top`, command and daemon", "", 1, lambda nodes: (top_share(nodes), 6.7), "%"),
+    "unknown.vip": against_release("`muster vip` with an unknown name", lambda nodes: total_seconds(nodes, "muster vip unknown") * 1000),
+    "top": against_release("share of a core for `muster top`", top_share, "%"),
     "axfr": Case("`/v1/axfr`, per byte", "/v1/tasks", 1, cost_per_byte, "ns"),
     "abandoned": Case(f"one list, and {ABANDONED_REQUESTS} whose clients leave", "One list", 1.5, abandoned_lists),
     "behind-lists.scrape": behind_lists("/metrics"),
@@ -207,7 +220,7 @@ ROWS = [*CASES, *BURST_CASES]
 def make_row(row: Any, name: str, description: str, baseline: str, target: float, unit: str, samples: list[Sample]) -> Any:
     own, other = zip(*samples)
     ratios = verdict.ratios(own, other)
-    return row(name, description, f"{statistics.median(own):,.2f} {unit}", f"{statistics.median(other):,.{2 if baseline else 1}f} {unit}",
+    return row(name, description, f"{statistics.median(own):,.2f} {unit}", f"{statistics.median(other):,.2f} {unit}",
                statistics.median(ratios), target, baseline=baseline, samples=ratios)
 
 
@@ -230,7 +243,9 @@ def measure(bench: Any, row: Any) -> list[Any]:
             rows += [make_row(row, name, f"{what} while {BURST_CLIENTS} clients request `/v1/vips`", "One list", 2, unit, list(samples))
                      for (name, (what, unit)), samples in zip(BURST_CASES.items(), zip(*bursts))]
         for name, case in CASES.items():
-            if bench.only in name:
+            if bench.only in name and case.baseline == RELEASE_BASELINE and not released_program():
+                bench.skip([name], MISSING_RELEASE)
+            elif bench.only in name:
                 rows.append(measure_case(nodes, row, name, case))
     watchers_of.cache_clear()
     return rows

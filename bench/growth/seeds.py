@@ -61,8 +61,8 @@ LISTS = {"/v1/vips", "/v1/vips?since=0", "/v1/tasks", "/v1/prometheus", "/v1/pro
 # These search or rank the whole cluster, although their output is small. The error for an unknown name suggests the most similar one.
 SEARCHES = {*operations.EXEMPT, "/v1/tasks?contains=app7.7", "/v1/connectivity", "/v1/connectivity?unprotected=true", "/v1/vips?since=0&vip=app7",
             "muster vip unknown", "muster trace /unknown", "/v1/diagnosis/app?app=unknown"}
-# These may fail: the name is unknown, the route is not implemented, or the shape has no policy or too many backends for the query.
-MAY_FAIL = re.compile(r"unknown|/ports$|policy|/v1/connections\?(app|vip)|drained --node")
+# These may fail: the name is unknown, the route is not implemented, or the shape has no policy, several VIPs or too many backends for the query.
+MAY_FAIL = re.compile(r"unknown|/ports$|policy|/v1/connections\?(app|vip)|drained --node|trace app7$")
 
 
 @dataclasses.dataclass(order=True)
