@@ -194,3 +194,17 @@ TEST_CASE("a blocking query for a short list does not wait for the rebuild of a 
   watched.run_until([&] { return !received_all.empty(); });
   CHECK(received_all == "two");
 }
+
+TEST_CASE("a list in use keeps its index while others are forgotten") {
+  WatchedList watched;
+  const auto index_of = [&watched](std::size_t app) {
+    return WatchedList::index_of(watched.get({{"app", std::to_string(app)}}).make());
+  };
+  const std::string used = index_of(0);
+  const std::string unused = index_of(1);
+  for (std::size_t app = 2; app < 2 * BlockingQueries::kMaxLists; ++app) {
+    index_of(app);
+    if (app % 500 == 0) CHECK(index_of(0) == used);
+  }
+  CHECK(index_of(1) != unused);
+}
