@@ -1,5 +1,6 @@
 #pragma once
 
+#include <chrono>
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
@@ -40,6 +41,8 @@ struct HttpResponse {
   std::string gzipped = {};  // the body, compressed; empty: that is yet to be done
   /// A hash of what counts as a change of this answer; none: all of the body does.
   std::optional<std::uint64_t> content = {};
+  /// The CPU time that the control thread has spent on requests of the worker.
+  std::chrono::nanoseconds control_time{0};
 };
 
 /// Selects the thread that builds a response, so that short responses never wait for long ones.

@@ -22,19 +22,13 @@ const char* describe_probe(ProbeResult result) {
   return result == ProbeResult::refused ? "refuses connections" : "does not respond";
 }
 
-decltype(VipLabel::host) host_of(const lb::Balancer::VipStatus& vip) {
-  const bool has_name = !vip.name.empty() && vip.name != to_string(vip.vip.endpoint);
-  if (has_name) return VipName{vip.name};
-  return vip.vip.endpoint.address;
-}
-
 /// Joins a VIP's backends with the tasks that declare it.
 class BackendRows {
  public:
   using Rows = std::vector<std::pair<Reason, api::BackendState>>;
 
   BackendRows(const lb::Balancer::VipStatus& vip, const TaskList& tasks, const NodeFindings& node)
-      : vip_{vip}, node_{node}, host_{host_of(vip)} {
+      : vip_{vip}, node_{node}, host_{label_host(vip)} {
     rows_.reserve(tasks.size());
     for (const auto& task : tasks) add_task(*task);
     for (const VipBackend& backend : vip.backends) {

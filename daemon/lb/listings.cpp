@@ -56,6 +56,12 @@ api::TaskPort describe_port(const TaskPort& port) {
 
 }  // namespace
 
+decltype(VipLabel::host) label_host(const lb::Balancer::VipStatus& vip) {
+  std::string name = name_of(vip);
+  if (name.empty()) return vip.vip.endpoint.address;
+  return VipName{std::move(name)};
+}
+
 std::string vip_label(const lb::Balancer::VipStatus& vip) {
   return host_and_port(vip) + '/' + std::string{to_string(vip.vip.protocol)};
 }

@@ -31,6 +31,8 @@ std::string_view backend_state(const lb::Balancer::VipStatus::B& backend);
 /// Returns true if the backend receives connections although it is known to fail.
 bool is_last_resort(const lb::Balancer::VipStatus::B& backend);
 
+/// Returns the host of the labels that declare the VIP.
+decltype(VipLabel::host) label_host(const lb::Balancer::VipStatus&);
 std::string vip_label(const lb::Balancer::VipStatus&);
 std::string vip_label(const VipLabel&);
 

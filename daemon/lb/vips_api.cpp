@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string_view>
 
+#include "base/io/cpu_time.hpp"
 #include "daemon/lb/dry_run.hpp"
 #include "daemon/state/cluster_state.hpp"
 #include "metrics/http_encoding.hpp"
@@ -63,29 +63,25 @@ HttpResponse vips_response(const VipFeed::Vips& vips, bool planned) {
 
 }  // namespace
 
-/// The part of a VIP list that the control thread provides. Another thread completes it.
-struct VipsApi::Sample {
-  VipFeed::Vips vips = {};
-  std::function<void(VipFeed::Vips&)> count_connections = {};
-  std::function<ClusterDelta()> cluster = {};  // set instead if load balancing is disabled
-  VipFeed::Tasks tasks = {};
-  Duration cost{0};
-  lb::Policy default_policy = lb::Policy::random;
-
-  VipFeed::Vips plan() const { return plan_local_vips(cluster(), default_policy); }
-};
-
-VipsApi::VipsApi(const ClusterState& state, const lb::Balancer* balancer, lb::Policy default_policy)
-    : state_{state},
+VipsApi::VipsApi(boost::asio::any_io_executor control, const ClusterState& state,
+                 const lb::Balancer* balancer, lb::Policy default_policy)
+    : control_{std::move(control)},
+      state_{state},
       balancer_{balancer},
       default_policy_{default_policy},
       feed_{initial_feed_version()} {}
 
-VipsApi::Sample VipsApi::take_sample(const std::vector<Vip>& vips, bool is_brief) const {
-  if (balancer_ == nullptr)
-    return {.cluster = deferred_snapshot(state_.view()), .default_policy = default_policy_};
-  return {.vips = is_brief ? balancer_->brief_statuses_of(vips) : balancer_->statuses_of(vips),
-          .count_connections = balancer_->recount()};
+/// Without a balancer, the sample has all VIPs instead of `vips`.
+VipsApi::Sample VipsApi::start_sample(std::vector<Vip> vips, VipCollector::Detail detail) const {
+  if (balancer_ != nullptr) {
+    return [collector = VipCollector{control_, *balancer_, state_.task_index(), std::move(vips),
+                                     detail}]() mutable { return collector.take(); };
+  }
+  return
+      [cluster = deferred_snapshot(state_.view()), policy = default_policy_,
+       tasks = detail == VipCollector::Detail::with_tasks ? state_.view().list() : StoredTasks{}] {
+        return VipCollector::Collected{.vips = plan_local_vips(cluster(), policy), .tasks = tasks};
+      };
 }
 
 Reply VipsApi::list(const Request& request) const {
@@ -101,15 +97,15 @@ Reply VipsApi::list(const Request& request) const {
     if (cost == Cost::listing && !request.has_turn) return Queue::lists;
   }
   const bool is_summary = request.text("summary") == "true";
-  auto build = [sample = take_sample(vips, is_summary), filter, is_summary]() mutable {
-    const bool is_planned = sample.cluster != nullptr;
-    if (is_planned) {
-      sample.vips = sample.plan();
-      std::erase_if(sample.vips, [&filter](const auto& vip) { return !filter.matches(vip); });
-    }
-    if (sample.count_connections) sample.count_connections(sample.vips);
-    return is_summary ? list_response(convert_all(sample.vips, summarize_vip))
-                      : vips_response(sample.vips, is_planned);
+  const auto detail = is_summary ? VipCollector::Detail::brief : VipCollector::Detail::full;
+  auto build = [sample = start_sample(std::move(vips), detail), filter, is_summary,
+                is_planned = balancer_ == nullptr] {
+    VipCollector::Collected all = sample();
+    if (is_planned) std::erase_if(all.vips, [&](const auto& vip) { return !filter.matches(vip); });
+    HttpResponse response = is_summary ? list_response(convert_all(all.vips, summarize_vip))
+                                       : vips_response(all.vips, is_planned);
+    response.control_time = all.control_time;
+    return response;
   };
   return {std::move(build), std::max(cost, Cost::some)};  // it may wait for the kernel's counters
 }
@@ -129,13 +125,12 @@ bool VipsApi::start_refresh(TimePoint now) {
   return true;
 }
 
-void VipsApi::refresh_feed(Sample sample) {
-  VipFeed::Vips vips = std::move(sample.vips);
-  if (sample.count_connections) sample.count_connections(vips);
-  const TimePoint started = Clock::now();
-  feed_.update(sample.cluster ? sample.plan() : std::move(vips), std::move(sample.tasks));
+void VipsApi::refresh_feed(const Sample& sample) {
+  const auto start = thread_cpu_time();
+  VipCollector::Collected all = sample();
+  feed_.update(std::move(all.vips), std::move(all.tasks));
   cache_.clear();
-  refresh_cost_ = sample.cost + std::chrono::ceil<Duration>(Clock::now() - started);
+  refresh_cost_ = std::chrono::ceil<Duration>(thread_cpu_time() - start + all.control_time);
 }
 
 HttpResponse VipsApi::feed_response(const Selection& selection) {
@@ -160,17 +155,15 @@ Reply VipsApi::changes(const Request& request) {
   if (!open) return text_reply(400, "open: expected up to 20 VIP IDs, like 3,17");
   if (!first && request.has("first")) return text_reply(400, "first: expected a number of VIPs");
   if (!request.has_turn) return Queue::lists;  // the feed belongs to the thread of the lists
-  std::shared_ptr<Sample> sample;
-  if (const TimePoint now = Clock::now(); start_refresh(now)) {
-    const auto vips = balancer_ == nullptr ? std::vector<Vip>{} : balancer_->known_vips();
-    sample = std::make_shared<Sample>(take_sample(vips, false));
-    sample->tasks = state_.view().list();
-    sample->cost = std::chrono::ceil<Duration>(Clock::now() - now);
+  Sample sample;
+  if (start_refresh(Clock::now())) {
+    sample = start_sample(balancer_ == nullptr ? std::vector<Vip>{} : balancer_->known_vips(),
+                          VipCollector::Detail::with_tasks);
   }
   Selection selection{*since, first.value_or(0), *open,
                       VipFilter{request.text("vip"), state_.task_index()}};
   return {[this, sample = std::move(sample), selection = std::move(selection)] {
-            if (sample) refresh_feed(std::move(*sample));
+            if (sample) refresh_feed(sample);
             if (feed_.is_loaded()) return feed_response(selection);
             return text_response("the VIP list is still loading; retry the request\n", 503);
           },

@@ -3,6 +3,7 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -10,6 +11,7 @@
 #include <vector>
 
 #include "daemon/http/router.hpp"
+#include "daemon/lb/vip_collector.hpp"
 #include "daemon/lb/vip_feed.hpp"
 
 namespace muster::daemon {
@@ -20,7 +22,8 @@ class ClusterState;
 /// the VIPs that the node would serve.
 class VipsApi {
  public:
-  VipsApi(const ClusterState& state, const lb::Balancer* balancer, lb::Policy default_policy);
+  VipsApi(boost::asio::any_io_executor control, const ClusterState& state,
+          const lb::Balancer* balancer, lb::Policy default_policy);
 
   Reply list(const Request& request) const;
   /// Serves `?since=N&open=ID,ID`, the changes after version N, and `?since=0&first=M`, the first M
@@ -29,7 +32,8 @@ class VipsApi {
   Reply changes(const Request& request);
 
  private:
-  struct Sample;
+  /// Completes a list of VIPs on a worker.
+  using Sample = std::function<VipCollector::Collected()>;
   struct Selection {
     std::uint64_t since = 0;
     std::size_t first = 0;  // 0 selects all VIPs
@@ -37,11 +41,12 @@ class VipsApi {
     VipFilter filter;
   };
 
-  Sample take_sample(const std::vector<Vip>& vips, bool is_brief) const;
+  Sample start_sample(std::vector<Vip> vips, VipCollector::Detail detail) const;
   bool start_refresh(TimePoint now);
-  void refresh_feed(Sample sample);
+  void refresh_feed(const Sample& sample);
   HttpResponse feed_response(const Selection& selection);
 
+  boost::asio::any_io_executor control_;
   const ClusterState& state_;
   const lb::Balancer* balancer_;
   lb::Policy default_policy_;

@@ -33,15 +33,18 @@ std::uint64_t vip_name_hash(std::string_view name) {
   return name_hash(name.substr(0, name.find('.')));
 }
 
+std::uint64_t vip_host_hash(const decltype(VipLabel::host)& host) {
+  const auto* const name = std::get_if<VipName>(&host);
+  return name != nullptr ? vip_name_hash(name->str())
+                         : fnv1a64(std::get<IpAddress>(host).to_string());
+}
+
 /// Hashes everything that a search compares. A task usually has one or two hashes.
 std::vector<std::uint64_t> name_hashes(const Task& task) {
   std::vector<std::uint64_t> hashes{name_hash(task.name), name_hash(task.discovery_name),
                                     name_hash(task_prefix(task.id)), name_hash(app_id_of(task))};
   for (const TaskPort& port : task.ports) {
-    for (const VipLabel& label : port.vips) {
-      const auto* const name = std::get_if<VipName>(&label.host);
-      hashes.push_back(name != nullptr ? vip_name_hash(name->str()) : fnv1a64(host_text(label)));
-    }
+    for (const VipLabel& label : port.vips) hashes.push_back(vip_host_hash(label.host));
   }
   for (const std::string_view host : virtual_hosts_of(task)) hashes.push_back(name_hash(host));
   std::ranges::sort(hashes);
@@ -183,10 +186,22 @@ StoredTasks TaskIndex::virtual_host_candidates(std::string_view host) const {
 }
 
 StoredTasks TaskIndex::with_id(const std::string& id) const {
-  StoredTasks tasks;
   const TaskId task{id};
-  for (const auto& framework : view_.frameworks()) {
-    const auto row = view_.rows().find({framework.first, task});
+  std::set<FrameworkId> frameworks;
+  if (const std::uint64_t hash = name_hash(task_prefix(task)); hash != 0) {
+    // Skips the other prefixes of each framework.
+    for (auto entry = ranges_.lower_bound({hash, {}, 0});
+         entry != ranges_.end() && std::get<0>(entry->first) == hash;
+         entry = ranges_.upper_bound({hash, std::get<FrameworkId>(entry->first), UINT64_MAX})) {
+      frameworks.insert(std::get<FrameworkId>(entry->first));
+    }
+  } else {
+    for (const auto& framework : view_.frameworks())
+      frameworks.insert(frameworks.end(), framework.first);
+  }
+  StoredTasks tasks;
+  for (const FrameworkId& framework : frameworks) {
+    const auto row = view_.rows().find({framework, task});
     if (row != view_.rows().end() && row->second.visible) tasks.push_back(row->second.value);
   }
   return tasks;
@@ -194,12 +209,8 @@ StoredTasks TaskIndex::with_id(const std::string& id) const {
 
 StoredTasks TaskIndex::on_agent(const std::string& id_or_address) const {
   std::set<AgentId> agents{AgentId{id_or_address}};
-  if (const auto address = IpAddress::parse(id_or_address)) {
-    for (auto entry = agents_.lower_bound({*address, {}});
-         entry != agents_.end() && entry->first == *address; ++entry) {
-      agents.insert(entry->second);
-    }
-  }
+  if (const auto address = IpAddress::parse(id_or_address))
+    agents.insert_range(agents_at(*address));
   TaskEntries entries;
   std::size_t used_agents = 0;
   for (const AgentId& agent : agents) {
@@ -210,6 +221,21 @@ StoredTasks TaskIndex::on_agent(const std::string& id_or_address) const {
     }
   }
   return tasks_of(std::move(entries), used_agents <= 1);
+}
+
+std::vector<AgentId> TaskIndex::agents_at(const IpAddress& address) const {
+  std::vector<AgentId> agents;
+  for (auto entry = agents_.lower_bound({address, {}});
+       entry != agents_.end() && entry->first == address; ++entry) {
+    agents.push_back(entry->second);
+  }
+  return agents;
+}
+
+bool TaskIndex::has_vip_changed(std::span<const std::uint32_t> earlier,
+                                const decltype(VipLabel::host)& host) const {
+  const std::size_t slot = vip_host_hash(host) % kRevisions;
+  return earlier[slot] != revisions_[slot];
 }
 
 std::optional<VipName> TaskIndex::vip_named_by(const IpAddress& address) const {

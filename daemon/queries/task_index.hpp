@@ -47,11 +47,18 @@ class TaskIndex {
   /// Returns exactly the tasks on the agents with this ID or address.
   StoredTasks on_agent(const std::string& id_or_address) const;
 
+  /// Returns the agents that have this address, sorted.
+  std::vector<AgentId> agents_at(const IpAddress& address) const;
   /// Returns the named VIP that has this address.
   std::optional<VipName> vip_named_by(const IpAddress& address) const;
   bool has_vip_name(const std::string& name) const { return view_.vips().contains(VipName{name}); }
   /// Returns a function whose result changes whenever a task of the app does.
   std::function<std::uint64_t()> revision_of(const AppName& name) const;
+  /// A copy of these counters lets has_vip_changed() compare with the present moment.
+  std::span<const std::uint32_t> revisions() const noexcept { return revisions_; }
+  /// Returns true if a task with a label for this host may have changed since.
+  bool has_vip_changed(std::span<const std::uint32_t> earlier,
+                       const decltype(VipLabel::host)& host) const;
   /// Returns true if any task has a UDP VIP.
   bool has_udp_backend() const noexcept { return udp_backends_ > 0; }
 

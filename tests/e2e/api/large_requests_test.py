@@ -23,7 +23,7 @@ LOOKUPS = ["/metrics", "/v1/status", "/v1/apps", "/v1/nodes", "/v1/changes", "/v
 
 @contextlib.contextmanager
 def node_with(directory, tasks, backends):
-    with single_node(directory) as node, StreamingMaster(("127.0.0.1", 5050), tasks):
+    with single_node(directory) as node, StreamingMaster(("127.0.0.1", 5050), tasks) as node.master:
         Daemon.start(node, node.full_config("").replace('mesos.mode = "poll"', ""))
         node.wait_until(lambda: node.get("/v1/status")["lb"]["backends"] == backends and node.get("/v1/status")["ready"])
         yield node
@@ -49,6 +49,7 @@ def peak_megabytes(node):
 
 def test_parallel_lists_and_lookups_all_succeed(directory):
     with node_with(directory, [task(number, 2) for number in range(1100)], 1100) as node:
+        node.wait_until(lambda: fetch("/healthz")[0].headers["Muster-Age"], "the state is confirmed")
         fetch_together(LISTS * 3 + LOOKUPS * 2)
         results = fetch_together(["/v1/vips"] * 32)
         assert {sum(len(vip["backend"]) for vip in json.loads(body)) for _, body in results} == {1100}
@@ -60,6 +61,27 @@ def test_parallel_lists_and_lookups_all_succeed(directory):
         assert fetch("/v1/tasks", **{"If-None-Match": response.headers["ETag"]})[0].status == 304
         assert fetch(f"/v1/tasks?index={response.headers['Muster-Index']}&wait=1ms")[1] == body
         assert [(vip["backends"], vip["active_backends"]) for vip in node.get("/v1/vips?summary=true")] == [(550, 550)] * 2
+
+
+def test_parallel_changes_leave_no_vip_of_a_sliced_list_degraded(directory):
+    vips = 2500  # two slices
+    tasks = [task(number, vips) for number in range(vips)]
+    with node_with(directory, tasks, vips) as node:
+        added = iter(range(vips, 2 * vips))
+
+        def fetch_during_changes(path):
+            """Tasks arrive during the request, and the random addresses spread their VIPs over the slices."""
+            with concurrent.futures.ThreadPoolExecutor(1) as client:
+                pending = client.submit(fetch, path)
+                while not pending.done():
+                    node.master.publish({"type": "TASK_ADDED", "task_added": {"task": task(next(added), vips)}})
+                    concurrent.futures.wait([pending], 0.05)
+                return json.loads(pending.result()[1])
+
+        feed = fetch_during_changes("/v1/vips?since=0")["vips"]
+        assert len(feed) == vips
+        assert [vip for vip in feed if vip.get("reason") == "backend_rejected"] == []
+        assert len({vip["vip"] for vip in fetch_during_changes("/v1/vips")}) == vips
 
 
 def test_parallel_scrapes_and_lists_on_an_edge_node():
