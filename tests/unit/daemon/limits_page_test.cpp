@@ -21,6 +21,7 @@
 #include "cluster/core/external.hpp"
 #include "cluster/core/records.hpp"
 #include "cluster/core/vip_allocator.hpp"
+#include "daemon/diagnosis/app_directory.hpp"
 #include "daemon/http/blocking_queries.hpp"
 #include "daemon/policy/denial_log.hpp"
 #include "daemon/queries/calls.hpp"
@@ -175,8 +176,10 @@ constexpr Line kLines[] = {
      "so many clients wait as there is room for, and take no place from anybody else"},
     {"Concurrent cluster-wide queries", gossip::kMaxAsked, 0,
      "a query above the concurrency limit is refused"},
-    {"Queued HTTP list requests", 32, 0,
-     "short answers wait neither for listings nor for clients that want too many"},
+    {"Queued HTTP requests for over 1,000 tasks or backends", 32, 0,
+     "a list collects its data only in its turn, and lookups do not wait for it"},
+    {"Running diagnoses of over 500 tasks or backends", 2, 0,
+     "two large queries run at a time, and lists do not wait for them"},
     {"Service map pairs counted per node", lb::Flows::kMaxPairs, lb::Flows::kMaxLocalFlows,
      "flows beyond the size limits are counted as omitted"},
     {"Service map report per node", daemon::kMaxNodeReportBytes, 0,
@@ -309,6 +312,8 @@ TEST_CASE("the default limits in options match docs/reference/limits.md") {
   const metrics::HttpOptions http{.listen = {IpAddress{IpAddress::V4{}}, port}};
   CHECK(http.max_connections == 64);
   CHECK(http.max_listings == 32);
+  CHECK(daemon::kMaxLookupItems == 1'000);
+  CHECK(daemon::kMaxDiagnosedItems == 500);
   CHECK(cluster::ClusterOptions{}.max_tasks == cluster::kMaxTasks);
   CHECK(dns::CatalogOptions{}.max_names == 4'000'000);
   CHECK(marathon::ClientOptions{}.max_response_bytes == std::size_t{256} << 20);
