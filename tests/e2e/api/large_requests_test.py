@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import http.client
+import itertools
 import json
 import pathlib
 import re
@@ -73,9 +74,10 @@ def test_parallel_changes_leave_no_vip_of_a_sliced_list_degraded(directory):
             """Tasks arrive during the request, and the random addresses spread their VIPs over the slices."""
             with concurrent.futures.ThreadPoolExecutor(1) as client:
                 pending = client.submit(fetch, path)
-                while not pending.done():
-                    node.master.publish({"type": "TASK_ADDED", "task_added": {"task": task(next(added), vips)}})
-                    concurrent.futures.wait([pending], 0.05)
+                for number in itertools.islice(added, 100):
+                    node.master.publish({"type": "TASK_ADDED", "task_added": {"task": task(number, vips)}})
+                    if concurrent.futures.wait([pending], 0.005).done:
+                        break
                 return json.loads(pending.result()[1])
 
         feed = fetch_during_changes("/v1/vips?since=0")["vips"]
