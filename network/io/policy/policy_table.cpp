@@ -327,8 +327,16 @@ Result<nft::TableChange> PolicyTable::apply(const NodeFile& node, const PolicyPe
       spec = table_spec(socket_, node, family, wanted, chains);
       all_remote.merge(remote);
     }
+    const bool changes_mode =
+        limit != nft::TableChange::none && uses_family(node, family) &&
+        !has_policy_counter(socket_, family, schema::mode_marker(node.policy_mode));
     auto change = nft::reconcile_table(socket_, spec, limit, dumps);
     if (!change) return change;
+    // The records do not say whether their packets were denied or only audited.
+    for (std::size_t kind = 0; changes_mode && kind < schema::kCallerSets.size(); ++kind) {
+      if (const auto done = forget_callers(family, static_cast<CallerKind>(kind)); !done)
+        return done.error();
+    }
     largest = std::max(largest, *change);
   }
   remote_ = std::move(all_remote);

@@ -654,11 +654,19 @@ def test_modes_apply_to_running_containers(overlay, tenants):
     assert [connect_tcp(caller, db.address, 80) for caller in (web, other)] == [ALLOWED, REFUSED]
 
 
-def test_change_of_mode_keeps_the_table(overlay, tenants):
-    node = tenants[0].node
+def test_change_of_mode_keeps_the_table_but_not_its_denials(overlay, tenants):
+    db, _, other = tenants
+    node = db.node
+
+    def has_denial():
+        return other.address in node.sh("nft list set ip muster_policy denials")
+
     handle = node.sh("nft -a list table ip muster_policy").splitlines()[0]
+    assert connect_tcp(other, db.address, 80) == REFUSED and has_denial()
     with mode_of(overlay, node, "audit"):
         assert node.sh("nft -a list table ip muster_policy").splitlines()[0] == handle
+        wait_until(lambda: not has_denial(), "a restart cannot report the denial as audited")
+        assert connect_tcp(other, db.address, 80) == ALLOWED and has_denial()
 
 
 @pytest.mark.timed
