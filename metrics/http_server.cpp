@@ -87,6 +87,27 @@ struct HttpServer::Impl {
   using Request = http::request<http::empty_body>;
   using Parser = http::request_parser<http::empty_body>;
 
+  /// Ends the turn of a query, and counts its items until its response is sent.
+  class HeldItems {
+   public:
+    HeldItems(Impl& server, Reply& reply) : server_{server}, items_{reply.work.held_items} {
+      server_.withheld_turn = std::move(*std::exchange(reply.turn, nullptr));
+      set_sum(server_.held_items + items_);
+    }
+    HeldItems(const HeldItems&) = delete;
+    HeldItems& operator=(const HeldItems&) = delete;
+    ~HeldItems() { set_sum(server_.held_items - items_); }
+
+   private:
+    void set_sum(std::size_t items) {
+      server_.held_items = items;
+      if (items <= server_.options.max_held_items) server_.withheld_turn.reset();
+    }
+
+    Impl& server_;
+    std::size_t items_;
+  };
+
   Impl(const asio::any_io_executor& executor, Workers pools, HttpOptions http_options,
        prometheus::Registry& registry, Handler request_handler);
 
@@ -119,7 +140,9 @@ struct HttpServer::Impl {
   /// Buffered bytes: [0] ordinary requests, [1] blocking queries.
   std::array<std::size_t, 2> unsent{};
   Semaphore list_turns{control, 1};
-  Semaphore query_turns{control, 2};  // one query that waits for a dead node does not stop others
+  Semaphore query_turns{control, 1};
+  std::size_t held_items = 0;
+  Semaphore::Permit withheld_turn;  // set while `held_items` exceeds its limit
   // Responses to blocking queries become due together. They enter each pool one at a time, so that
   // other responses do not wait for all of them.
   Semaphore blocking_lookups{control, 1};
@@ -542,7 +565,10 @@ void HttpServer::Impl::call_handler(Reply& reply) const {
 
 /// Returns false if the connection has ended.
 asio::awaitable<bool> HttpServer::Impl::respond(Connection& connection, Reply reply) {
-  if (reply.work.queue && !co_await take_turn(connection, reply)) co_return false;
+  const std::optional<Queue> queue = reply.work.queue;
+  if (queue && !co_await take_turn(connection, reply)) co_return false;
+  std::optional<HeldItems> held;
+  if (queue == Queue::queries && reply.turn) held.emplace(*this, reply);
   if (reply.work.wait && !co_await wait(connection, reply)) co_return false;
   HttpResponse response = co_await make(connection, reply);
   if (reply.json) response = error_as_json(std::move(response));
@@ -550,7 +576,9 @@ asio::awaitable<bool> HttpServer::Impl::respond(Connection& connection, Reply re
   std::string head = head_of(response, reply.version, reply.keep_alive).erase(0, reply.sent_early);
   asio::steady_timer end_of_turn{control};
   if (reply.turn) {
-    end_of_turn.expires_after(options.max_turn_while_sending);
+    end_of_turn.expires_after(
+        std::chrono::microseconds{std::chrono::seconds{response.body.size()}} /
+        options.expected_bytes_per_second);
     end_of_turn.async_wait([weak = std::weak_ptr{reply.turn}](ErrorCode) {
       if (const auto turn = weak.lock()) turn->reset();
     });

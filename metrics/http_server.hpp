@@ -64,7 +64,7 @@ struct Workers {
 /// The queues in which expensive requests wait for their turn.
 enum class Queue : std::uint8_t {
   lists,    // one request at a time
-  queries,  // for requests that then wait for other nodes, which must not hold up the lists
+  queries,  // for requests that then wait for other nodes; see HttpOptions::max_held_items
 };
 
 /// The work of making one answer. An empty `make` means 404.
@@ -78,6 +78,7 @@ struct Work {
   /// If set, the request waits in this queue, and the handler is then called again with
   /// HttpRequest::has_turn. A request that is refused, or whose client leaves, thus costs nothing.
   std::optional<Queue> queue;
+  std::size_t held_items = 0;  // the tasks or backends that `wait` keeps in memory
   Work() = default;
   Work(Queue wanted) : queue{wanted} {}
   template <std::invocable Make>
@@ -85,8 +86,10 @@ struct Work {
   explicit operator bool() const noexcept { return make || wait || queue; }
 };
 /// Work that `wait` gives once it has what it waits for.
-inline Work work_after(std::function<boost::asio::awaitable<Work>()> wait) {
+inline Work work_after(std::function<boost::asio::awaitable<Work>()> wait,
+                       std::size_t held_items = 0) {
   Work work;
+  work.held_items = held_items;
   work.wait = std::move(wait);
   return work;
 }
@@ -124,9 +127,13 @@ struct HttpOptions {
   /// Requests in Queue::lists, including the one that has its turn; further ones get 503. It is
   /// below max_connections, so that other clients can still connect.
   std::size_t max_listings = 32;
-  /// A request keeps its turn for this long while its response is sent. Responses to clients that
-  /// read quickly therefore do not accumulate.
-  Duration max_turn_while_sending{1'000};
+  /// A list keeps its turn for as long as this rate takes to send it. Responses to clients that
+  /// read quickly therefore do not accumulate, and a slow client delays others about as much as its
+  /// list did.
+  std::size_t expected_bytes_per_second = 100'000'000;
+  /// Queue::queries stops while its running requests exceed this sum of Work::held_items, which
+  /// take about 50 MB. Below it, a request that waits for a silent node delays no other.
+  std::size_t max_held_items = 25'000;
   std::size_t max_unsent_bytes = 128U << 20;  // of all responses together: 503 above
 };
 

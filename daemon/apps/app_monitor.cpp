@@ -29,6 +29,8 @@ namespace {
 constexpr std::chrono::seconds kSampleInterval{5};
 constexpr Duration kTickInterval{1'000};
 constexpr std::size_t kSliceItems = 50;  // the control thread handles these without a pause
+/// An app's row takes a quarter of the memory of a diagnosed task.
+constexpr std::size_t kAppsPerItem = 4;
 /// A longer list is built in slices, and its request counts toward the limit of waiting clients.
 constexpr std::size_t kMaxAppsWithoutPause = 1'000;
 constexpr std::size_t kMaxFailingApps = 20;  // in /v1/status, and in the requests to Marathon
@@ -486,7 +488,8 @@ void AppMonitor::add_routes(Router& router) {
     const std::string text = request.text("name");
     if (asks_all_nodes || (text.empty() && tracker_.apps().size() > kMaxAppsWithoutPause)) {
       if (tracker_.apps().size() > kMaxAppsWithoutPause && !request.has_turn) return Queue::queries;
-      return metrics::work_after([this, asks_all_nodes] { return list_reply(asks_all_nodes); });
+      return metrics::work_after([this, asks_all_nodes] { return list_reply(asks_all_nodes); },
+                                 tracker_.apps().size() / kAppsPerItem);
     }
     std::set<std::string> names;
     for (const std::string_view name : split(text, ",")) names.emplace(name);

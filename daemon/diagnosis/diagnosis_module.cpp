@@ -120,10 +120,11 @@ TaskList distinct_tasks(const DiagnosisInput& input) {
   return tasks;
 }
 
-Cost cost_of_diagnosis(const DiagnosisInput& input) {
-  std::size_t items = input.tasks.size();
-  for (const DiagnosisInput::KnownVip& vip : input.vips) items += vip.tasks.size();
-  return cost_of(items);
+/// Counts the backends, or the tasks if those are more.
+std::size_t count_diagnosed(const DiagnosisInput& input) {
+  std::size_t backends = 0;
+  for (const DiagnosisInput::KnownVip& vip : input.vips) backends += vip.tasks.size();
+  return std::max(input.tasks.size(), backends);
 }
 
 /// A port on a task's host, which that host can inspect.
@@ -385,10 +386,12 @@ Reply DiagnosisModule::app_reply(const Request& request) {
     const bool is_slow = modules_.apps.tracker().apps().size() > kMaxLookupItems;
     return is_slow && !request.has_turn ? Queue::queries : unknown_app_reply(name);
   }
+  const std::size_t items = count_diagnosed(*input);
   return metrics::work_after(
       [this, known = std::move(*input), probe = request.text("probe") == "true"]() mutable {
         return complete_app(std::move(known), probe);
-      });
+      },
+      items);
 }
 
 Reply DiagnosisModule::unknown_app_reply(const std::string& name) const {
@@ -433,7 +436,7 @@ asio::awaitable<Reply> DiagnosisModule::complete_app(DiagnosisInput input, bool 
   AppFactList seen;
   for (const api::AppPart& part : input.parts) append_facts(part.facts, Clock::now(), seen);
   input.record = modules_.apps.record_of(input.id, std::move(seen));
-  const Cost cost = std::max(cost_of_diagnosis(input), Cost::some);
+  const Cost cost = std::max(cost_of(count_diagnosed(input)), Cost::some);
   auto build = [all = std::move(input)] { return json_response(diagnose_app(all)); };
   co_return Reply{std::move(build), cost};
 }
@@ -461,16 +464,18 @@ Reply DiagnosisModule::vips_reply(const Request& request) {
     set_vips(balancer->statuses_of(vips), input);
     add_check_results(input);
   }
+  const std::size_t items = count_diagnosed(input);
   return metrics::work_after(
       [this, input = std::move(input), probe = request.text("probe") == "true"]() mutable {
         return complete_vips(std::move(input), probe);
-      });
+      },
+      items);
 }
 
 asio::awaitable<Reply> DiagnosisModule::complete_vips(DiagnosisInput input, bool probe) {
   if (probe) co_await probe_and_inspect(&input);
   const lb::Balancer* const balancer = modules_.lb.running_balancer();
-  const Cost cost = std::max(cost_of_diagnosis(input), Cost::some);
+  const Cost cost = std::max(cost_of(count_diagnosed(input)), Cost::some);
   auto build = [all = std::move(input), recount = balancer ? balancer->recount() : nullptr] {
     auto vips =
         convert_all(all.vips, [](const DiagnosisInput::KnownVip& vip) { return vip.status; });

@@ -237,6 +237,7 @@ asio::awaitable<Reply> query_connections(const QueryModule::Dependencies* module
       owners.emplace(endpoint, BackendOwner{id, location->agent_addresses});
     }
   }
+  selected.of_other_tasks = {};  // it can be large, and the queries take long
   if (owners.size() > kMaxQueriedBackends) {
     co_return text_reply(400, "the query matches more than " + std::to_string(kMaxQueriedBackends) +
                                   " backends; select fewer with ?task=");
@@ -271,9 +272,13 @@ Reply connections_reply(const QueryModule::Dependencies& modules,
   StoredTasks tasks = candidate_tasks(modules.state.task_index(), *recent, selector,
                                       request.has_turn ? TaskIndex::kNoLimit : kMaxLookupItems);
   if (!request.has_turn && count_items(tasks) > kMaxLookupItems) return Queue::queries;
-  return metrics::work_after([&modules, recent, selector, tasks = std::move(tasks)]() mutable {
-    return query_connections(&modules, recent, selector, std::move(tasks));
-  });
+  constexpr std::size_t kPointersPerItem = 200;  // the request keeps no decoded task
+  const std::size_t items = tasks.size() / kPointersPerItem;
+  return metrics::work_after(
+      [&modules, recent, selector, tasks = std::move(tasks)]() mutable {
+        return query_connections(&modules, recent, selector, std::move(tasks));
+      },
+      items);
 }
 
 }  // namespace

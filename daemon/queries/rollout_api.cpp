@@ -212,9 +212,13 @@ Reply rollout_reply(const QueryModule::Dependencies& modules, const Request& req
   }
   rollout.digest = digest_of(selected);
   const std::string argument = app + (framework.empty() ? "" : '\n' + framework);
-  return metrics::work_after([&modules, argument, tasks, rollout] {
-    return query_rollout(&modules, argument, tasks, rollout);
-  });
+  std::size_t ports = 0;
+  for (const auto& task : tasks) ports += std::max<std::size_t>(task->ports.size(), 1);
+  return metrics::work_after(
+      [&modules, argument, tasks, rollout] {
+        return query_rollout(&modules, argument, tasks, rollout);
+      },
+      ports);
 }
 
 }  // namespace

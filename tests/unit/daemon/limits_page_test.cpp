@@ -178,8 +178,8 @@ constexpr Line kLines[] = {
      "a query above the concurrency limit is refused"},
     {"Queued HTTP requests for over 1,000 tasks or backends", 32, 0,
      "a list collects its data only in its turn, and lookups do not wait for it"},
-    {"Running diagnoses of over 500 tasks or backends", 2, 0,
-     "two large queries run at a time, and lists do not wait for them"},
+    {"Tasks or backends in all running diagnoses of over 500", 25'000, 0,
+     "large queries wait together up to a limit of items, and lists do not wait for them"},
     {"Service map pairs counted per node", lb::Flows::kMaxPairs, lb::Flows::kMaxLocalFlows,
      "flows beyond the size limits are counted as omitted"},
     {"Service map report per node", daemon::kMaxNodeReportBytes, 0,
@@ -312,6 +312,7 @@ TEST_CASE("the default limits in options match docs/reference/limits.md") {
   const metrics::HttpOptions http{.listen = {IpAddress{IpAddress::V4{}}, port}};
   CHECK(http.max_connections == 64);
   CHECK(http.max_listings == 32);
+  CHECK(http.max_held_items == 25'000);
   CHECK(daemon::kMaxLookupItems == 1'000);
   CHECK(daemon::kMaxDiagnosedItems == 500);
   CHECK(cluster::ClusterOptions{}.max_tasks == cluster::kMaxTasks);

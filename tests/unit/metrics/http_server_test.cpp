@@ -399,6 +399,8 @@ namespace {
 
 /// `/list` and `/query` wait in their queues, and then until release(). `/lookup` does not wait.
 struct QueuedRoutes {
+  static constexpr std::size_t kQueryItems = 1'000;
+
   Handler handler() {
     return [this](const HttpRequest& request) -> Work {
       if (request.path == "/lookup") return [] { return HttpResponse{.body = "one"}; };
@@ -407,7 +409,8 @@ struct QueuedRoutes {
         return request.path == "/query" ? Queue::queries : Queue::lists;
       }
       ++collected;
-      if (request.path == "/query") return work_after([this] { return wait_for_release(); });
+      if (request.path == "/query")
+        return work_after([this] { return wait_for_release(); }, kQueryItems);
       const std::size_t size = request.path == "/list/long" ? 32U << 20 : 3;
       return {[this, size] {
                 is_released.wait(false);
@@ -483,7 +486,7 @@ TEST_CASE("the next list waits until the last one is sent, but not for a client 
   HttpOptions options = local_options();
   options.write_timeout = Duration{60'000};
   SUBCASE("a client that reads") {
-    options.max_turn_while_sending = Duration{60'000};
+    options.expected_bytes_per_second = 500'000;  // a minute
     Server server{options, routes.handler()};
     const auto first = routes.request(server, "/list/long");
     CHECK(becomes_true([&] { return server.metric("muster_http_unsent_bytes") > 0; }));
@@ -494,7 +497,6 @@ TEST_CASE("the next list waits until the last one is sent, but not for a client 
     CHECK(status_of(second->receive()) == "200");
   }
   SUBCASE("a client that does not") {
-    options.max_turn_while_sending = Duration{10};
     Server server{options, routes.handler()};
     const auto stalled = routes.request(server, "/list/long");
     CHECK(status_of(routes.request(server, "/list")->receive()) == "200");
@@ -502,21 +504,25 @@ TEST_CASE("the next list waits until the last one is sent, but not for a client 
   }
 }
 
-TEST_CASE("two large queries run at a time, and lists do not wait for them") {
+TEST_CASE("large queries wait together up to a limit of items, and lists do not wait for them") {
   QueuedRoutes routes;
   routes.release();
   Server server{local_options(), routes.handler()};
-  std::vector<std::unique_ptr<Client>> queries(5);
+  std::vector<std::unique_ptr<Client>> queries(30);
   for (auto& client : queries) client = routes.request(server, "/query");
+  const int admitted = 26;  // the last one exceeds the limit
+  CHECK(becomes_true([&] { return routes.collected >= admitted; }));
   CHECK(status_of(routes.request(server, "/list")->receive()) == "200");
-  CHECK(routes.collected == 3);
+  CHECK(routes.collected == admitted + 1);
   routes.is_query_released = true;
   for (const auto& client : queries) CHECK(status_of(client->receive()) == "200");
 }
 
 TEST_CASE("stopping ends the requests that wait for their turn") {
   QueuedRoutes routes;
-  Server server{local_options(), routes.handler()};
+  HttpOptions options = local_options();
+  options.max_held_items = QueuedRoutes::kQueryItems;
+  Server server{options, routes.handler()};
   std::vector<std::unique_ptr<Client>> queries(4);
   for (auto& client : queries) client = routes.request(server, "/query");
   server.stop();
