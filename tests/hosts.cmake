@@ -4,6 +4,8 @@ muster_pytest("hosts: installation and reboot" hosts/boot_test.py TIMEOUT 600)
 muster_pytest("hosts: the ingress and its certificates" hosts/ingress_test.py TIMEOUT 600)
 muster_pytest("hosts: upgrade, removal and restarts" hosts/lifecycle_test.py TIMEOUT 600)
 muster_pytest("hosts: a rolling upgrade and rollback under traffic" hosts/rolling_upgrade_test.py LABELS long TIMEOUT 900)
+muster_pytest("hosts: an upgrade and rollback with the overlay, the ingress and direct return" hosts/feature_upgrade_test.py
+  LABELS long TIMEOUT 1800)
 muster_pytest("hosts: external names resolve during a crash loop" hosts/crash_loop_test.py TIMEOUT 600)
 muster_pytest("hosts: address changes, reloads and the sandbox" hosts/follow_test.py TIMEOUT 600)
 set(quick_resolver_cases "(lifecycle and (resolvconf or network_manager)) or stopped_daemon")
