@@ -122,7 +122,8 @@ def tcp_request(app: str, addresses: Iterable[str], number: int = 80, source: st
             task, seen = greeting(address, number)
         except OSError as error:
             raise ConnectionError(f"{address}: {error!r}") from None
-        assert task.startswith(f"{app}.") and source in ("", seen), (address, task, seen)
+        if not task.startswith(f"{app}.") or source not in ("", seen):
+            raise ValueError(f"{address}: {task} responded, and saw the client as {seen}")
 
     return request
 
@@ -262,7 +263,8 @@ class BusySite:
         clients = {"outside": outside, **{host.name: host.namespace for host in self.hosts}, **{one.id: one for one in shop}}
         for name, client in clients.items():
             for app in (*DIRECT_APPS, "overlay", "static", "rolling", *(["db"] if client in shop else [])):
-                source = CLIENT if client is outside and app in DIRECT_APPS else ""
+                # When a node's last task ends, that node masquerades new connections until it has updated its relay table.
+                source = CLIENT if client is outside and app in DIRECT_APPS and app not in self._rolling_tasks else ""
                 self._poll(f"{name} to {app}", client, tcp_request(app, [self.vips[app]], source=source))
                 if app not in self._rolling_tasks:
                     self._keep_open(f"{name} to {app}", client, self.vips[app])
