@@ -24,7 +24,8 @@ from growth.shaped_node import ShapedNode, cluster_size, running_cluster
 CLIENTS = 32
 BURST_OPERATIONS, MIN_BURST_SECONDS = 3, 0.5  # of the daemon's CPU time
 MAX_WAITING_SECONDS = 1.5  # ends a burst that mostly waits for the daemon's rate limits, or for the commands' own work
-MIN_SAMPLES, MAX_SAMPLES, SAMPLING_SECONDS = 3, 10, 0.4  # a lookup gets more samples while it misses its target, and fewer if it is slow
+MIN_SAMPLES, SAMPLING_SECONDS = 3, 0.4  # a slow lookup gets fewer samples
+MAX_SAMPLES, MAX_SAMPLING_SECONDS = 30, 3  # while it misses its target
 IDLE_SECONDS = 0.5
 MAX_LOOKUP_OUTPUT_GROWTH = 2
 FAILED = 1_000  # the result of a lookup that fails
@@ -105,7 +106,7 @@ def compare_lookup(bench: Any, operation: str, small: ShapedNode, large: ShapedN
             return None
         lowest = [min(seconds, outcome.daemon_seconds) for seconds, outcome in zip(lowest, outcomes)]
         elapsed, is_met = time.monotonic() - began, lowest[1] <= TARGETS[LOOKUP].limit * lowest[0]
-        if (taken >= MIN_SAMPLES or elapsed > SAMPLING_SECONDS) if is_met else (taken >= MIN_SAMPLES and elapsed > SAMPLING_SECONDS):
+        if (taken >= MIN_SAMPLES or elapsed > SAMPLING_SECONDS) if is_met else (taken >= MIN_SAMPLES and elapsed > MAX_SAMPLING_SECONDS):
             break
     return Result(lowest[1] / lowest[0], operation,
                   f"{lowest[0] * 1000:.2f} -> {lowest[1] * 1000:.2f} ms, {in_small.output_bytes:,} -> {in_large.output_bytes:,} bytes")

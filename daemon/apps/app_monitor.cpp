@@ -22,6 +22,7 @@
 #include "daemon/queries/query_module.hpp"
 #include "daemon/scheduler.hpp"
 #include "daemon/state/cluster_state.hpp"
+#include "lb/core/vip_table.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -486,8 +487,11 @@ void AppMonitor::add_routes(Router& router) {
   router.get("/v1/apps", {.needs_state = true}, [this](const Request& request) -> Reply {
     const bool asks_all_nodes = request.text("nodes") == "all";
     const std::string text = request.text("name");
+    const lb::Balancer* const balancer = modules_.lb.running_balancer();
+    const std::size_t vips = balancer == nullptr ? 0 : balancer->table().size();
+    const bool is_large = std::max(tracker_.apps().size(), vips) > kMaxLookupItems;
+    if (is_large && (asks_all_nodes || text.empty()) && !request.has_turn) return Queue::queries;
     if (asks_all_nodes || (text.empty() && tracker_.apps().size() > kMaxAppsWithoutPause)) {
-      if (tracker_.apps().size() > kMaxAppsWithoutPause && !request.has_turn) return Queue::queries;
       return metrics::work_after([this, asks_all_nodes] { return list_reply(asks_all_nodes); },
                                  tracker_.apps().size() / kAppsPerItem);
     }
