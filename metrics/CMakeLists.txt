@@ -13,7 +13,7 @@ muster_library(metrics::gzip
 
 muster_library(metrics
   HEADERS exposition.hpp http_encoding.hpp http_server.hpp
-  SOURCES disconnect.cpp exposition.cpp http_encoding.cpp http_request.cpp http_server.cpp
+  SOURCES disconnect.cpp exposition.cpp http_encoding.cpp http_reply.cpp http_request.cpp http_server.cpp
   DEPENDS muster::base muster::base::io muster::metrics::gzip muster::metrics::instruments Boost::json)
 
 # The status page's files are embedded in the binary, so they need no installation.

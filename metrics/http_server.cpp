@@ -2,12 +2,9 @@
 
 #include <algorithm>
 #include <array>
-#include <ctime>
-#include <fmt/chrono.h>
 #include <list>
 #include <memory>
 #include <optional>
-#include <sstream>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -17,7 +14,6 @@
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/deferred.hpp>
 #include <boost/asio/experimental/parallel_group.hpp>
-#include <boost/asio/ip/host_name.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/ip/v6_only.hpp>
 #include <boost/asio/steady_timer.hpp>
@@ -39,7 +35,7 @@
 #include "base/io/worker.hpp"
 #include "metrics/disconnect.hpp"
 #include "metrics/http_encoding.hpp"
-#include "metrics/http_request.hpp"
+#include "metrics/http_reply.hpp"
 #include "metrics/instruments.hpp"
 #include "metrics/semaphore.hpp"
 
@@ -62,31 +58,7 @@ struct Connection {
   bool is_blocking = false;  // has served a blocking query; see HttpOptions::max_waiting
 };
 
-/// The plan for responding to one request.
-struct Reply {
-  HttpRequest request;
-  Work work;  // if empty, `ready` is the response
-  HttpResponse ready;
-  Encoding encoding = {};
-  unsigned version = 11;
-  bool keep_alive = false;
-  bool head = false;
-  bool json = false;           // send errors as JSON
-  std::size_t sent_early = 0;  // see check_presence()
-  /// Shared only with a weak pointer that ends the turn of a slow client.
-  std::shared_ptr<Semaphore::Permit> turn;
-};
-
-/// Returns a plain-text response of one line.
-HttpResponse text_response(unsigned status, std::string text);
-/// Returns a reply that sends `response` and closes the connection.
-Reply refuse(unsigned version, HttpResponse response);
-std::string head_of(const HttpResponse& response, unsigned version, bool keep_alive);
-
 struct HttpServer::Impl {
-  using Request = http::request<http::empty_body>;
-  using Parser = http::request_parser<http::empty_body>;
-
   /// Ends the turn of a query, and counts its items until its response is sent.
   class HeldItems {
    public:
@@ -121,7 +93,6 @@ struct HttpServer::Impl {
   asio::awaitable<HttpResponse> make(const Connection&, Reply&);
   asio::awaitable<bool> write(Connection&, const HttpResponse&, std::string head, bool with_body);
   asio::awaitable<void> close_gracefully(Connection&);
-  Reply plan_reply(const Parser&, const Connection&);
   void call_handler(Reply&) const;
   bool make_room(bool is_blocking);
   bool mark_as_blocking(Connection&, Reply&);
@@ -186,15 +157,6 @@ constexpr std::size_t kWriteBytes =
 constexpr Duration kLingerTime{1000};
 constexpr std::size_t kLingerBytes = std::size_t{64} * 1024;
 
-IpAddress from_asio(const asio::ip::address& address) {
-  if (address.is_v4()) return IpAddress{address.to_v4().to_bytes()};
-  const auto v6 = address.to_v6();
-  if (v6.is_v4_mapped()) {
-    return IpAddress{asio::ip::make_address_v4(asio::ip::v4_mapped, v6).to_bytes()};
-  }
-  return IpAddress{v6.to_bytes()};
-}
-
 HttpResponse busy_response(std::string text) {
   HttpResponse response = text_response(503, std::move(text));
   response.headers.emplace_back("Retry-After", "1");
@@ -212,22 +174,6 @@ HttpResponse run_or_500(const std::function<HttpResponse()>& work) {
   } catch (...) {
     return internal_error(std::current_exception());
   }
-}
-
-/// RFC 9110 §5.6.7
-std::string date_now() {
-  return fmt::format("{:%a, %d %b %Y %T} GMT", fmt::gmtime(std::time(nullptr)));
-}
-
-bool is_header_safe(std::string_view text) {
-  return std::none_of(text.begin(), text.end(), [](char c) { return c == '\r' || c == '\n'; });
-}
-
-Encoding encoding_of(const http::request<http::empty_body>& request) {
-  const auto accepted = request[http::field::accept_encoding];
-  const auto if_none_match = request[http::field::if_none_match];
-  return {.gzip = accepts_gzip({accepted.data(), accepted.size()}),
-          .if_none_match = {if_none_match.data(), if_none_match.size()}};
 }
 
 }  // namespace
@@ -366,7 +312,9 @@ asio::awaitable<void> HttpServer::Impl::serve(std::unique_ptr<Connection> owned)
     } else if (error) {
       co_return;
     } else {
-      reply = plan_reply(parser, connection);
+      reply = plan_reply(parser, connection.stream.socket(), options);
+      if (reply.ready.status == 400) malformed.Increment();
+      if (reply.is_accepted) call_handler(reply);
     }
     const bool keep_alive = reply.keep_alive;
     auto responding = respond(connection, std::move(reply));
@@ -458,100 +406,7 @@ asio::awaitable<void> HttpServer::Impl::close_gracefully(Connection& connection)
   }
 }
 
-// ---- validating requests and scheduling their work ---------------------------------------------
-
-HttpResponse text_response(unsigned status, std::string text) {
-  HttpResponse response;
-  response.status = status;
-  response.content_type = "text/plain; charset=utf-8";
-  response.body = std::move(text) + "\n";
-  return response;
-}
-
-Reply refuse(unsigned version, HttpResponse response) {
-  Reply reply;
-  reply.ready = std::move(response);
-  reply.version = version;
-  return reply;
-}
-
-std::string head_of(const HttpResponse& response, unsigned version, bool keep_alive) {
-  http::response<http::empty_body> head{static_cast<http::status>(response.status), version};
-  head.set(http::field::server, "muster");
-  head.set(http::field::date, date_now());
-  head.set(http::field::content_type, response.content_type);
-  head.set(http::field::cache_control, "no-store");
-  head.set("X-Content-Type-Options", "nosniff");
-  for (const auto& [name, value] : response.headers) {
-    if (is_header_safe(name) && is_header_safe(value)) head.set(name, value);
-  }
-  // In a 304, Content-Length would have to be the length of the cached body.
-  if (response.status != 304) head.content_length(response.body.size());
-  head.keep_alive(keep_alive);
-  std::ostringstream text;
-  text << head.base();
-  return std::move(text).str();
-}
-
-Reply HttpServer::Impl::plan_reply(const Parser& parser, const Connection& connection) {
-  const auto& request = parser.get();
-  const unsigned version = request.version();
-  const auto bad = [&](const char* why) {
-    malformed.Increment();
-    return refuse(version, text_response(400, why));
-  };
-  auto target = parse_target({request.target().data(), request.target().size()});
-  if (!target) return bad("invalid request: the target is not a valid path");
-  const auto& exempt = options.any_host_paths;
-  const bool any_host =
-      std::find(exempt.begin(), exempt.end(), target->request.path) != exempt.end();
-  const auto hosts = request.count(http::field::host);
-  if (hosts > 1 || (hosts == 0 && version >= 11 && !any_host))
-    return bad("invalid request: exactly one Host header is required");
-  const auto header = request[http::field::host];
-  const std::string_view given = target->authority.empty()
-                                     ? std::string_view{header.data(), header.size()}
-                                     : std::string_view{target->authority};
-  ErrorCode unknown;
-  const auto local = connection.stream.socket().local_endpoint(unknown);
-  std::vector<IpAddress> own{options.listen.address};
-  if (!unknown) own.push_back(from_asio(local.address()));
-  // A request without a Host header (HTTP/1.0) is not from a browser, so it cannot be DNS
-  // rebinding.
-  const bool has_host = hosts > 0 || !target->authority.empty();
-  const std::string host = host_of(given);
-  if (has_host && !any_host && !is_own_host(host, own, options.allowed_hosts) &&
-      !(options.machine_name && is_own_host(host, {}, {asio::ip::host_name(unknown)}))) {
-    return refuse(version,
-                  text_response(421,
-                                "Host header not allowed: use localhost or the listen address, "
-                                "or add the host name to metrics.allowed_hosts"));
-  }
-  const auto method = request.method();
-  const bool has_body = parser.chunked() || parser.content_length_remaining().value_or(0) > 0;
-  const bool is_health_check = any_host && method == http::verb::options;  // HAProxy's default
-  if (method != http::verb::get && method != http::verb::head && !is_health_check) {
-    Reply reply = refuse(
-        version, text_response(405, "method not allowed: the API is read-only; use GET or HEAD"));
-    reply.ready.headers.emplace_back("Allow", "GET, HEAD");
-    reply.keep_alive = request.keep_alive() && !has_body;
-    return reply;
-  }
-  if (has_body) return refuse(version, text_response(413, "request bodies are not supported"));
-  Reply reply;
-  reply.version = version;
-  reply.keep_alive = request.keep_alive();
-  reply.head = method == http::verb::head;
-  reply.encoding = encoding_of(request);
-  const auto accept = request[http::field::accept];
-  reply.json = accepts_json({accept.data(), accept.size()});
-  target->request.method = reply.head ? "HEAD" : "GET";
-  const auto client = connection.stream.socket().remote_endpoint(unknown);
-  if (!unknown) target->request.client = from_asio(client.address());
-  reply.request = std::move(target->request);
-  call_handler(reply);
-  return reply;
-}
+// ---- scheduling the work of a request ----------------------------------------------------------
 
 void HttpServer::Impl::call_handler(Reply& reply) const {
   reply.work = {};
