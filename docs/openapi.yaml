@@ -118,7 +118,7 @@ paths:
       operationId: listVips
       tags: [State]
       summary: List VIPs and their backends
-      description: With `since`, the parameters `index` and `wait` are ignored, and the response has no Muster-Index.
+      description: In a list of thousands of backends, two VIPs can be from slightly different moments. With `since`, the parameters `index` and `wait` are ignored, and the response has no Muster-Index.
       parameters:
         - name: vip
           in: query
