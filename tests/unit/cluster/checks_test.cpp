@@ -108,6 +108,7 @@ TEST_CASE("the impaired and the checked tasks follow updates, replication and a 
 
 TEST_CASE("a task above the limit is neither counted nor impaired") {
   std::vector<CheckedTask> tasks;
+  tasks.reserve(Checks::kMaxTasks + 1);
   for (std::size_t i = 0; i < Checks::kMaxTasks; ++i) {
     tasks.push_back(checked(std::to_string(i), Health::healthy));
   }
