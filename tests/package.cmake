@@ -16,7 +16,7 @@ muster_pytest("tooling: the verdicts of benchmarks" package/bench_verdict_test.p
 muster_pytest("tooling: stages report their background work, and resume" package/stage_test.py LABELS unit extended)
 muster_pytest("tooling: changed sources are compiled alone" package/compile_alone_test.py LABELS lint)
 muster_pytest("tooling: every filter of test cases matches a case" package/selection_test.py LABELS unit)
-muster_pytest("tooling: cmake and ctest work without a preset" package/plain_cmake_test.py LABELS unit extended TIMEOUT 900)
+muster_pytest("tooling: cmake and ctest work without a preset" package/plain_cmake_test.py LABELS unit extended TIMEOUT 600)
 add_executable(skip_samples support/skip_samples.cpp)
 target_link_libraries(skip_samples PRIVATE muster_test_main)
 

@@ -32,8 +32,9 @@ def test_ctest_omits_the_stages(build):
 
 
 def test_a_program_builds_and_runs(build):
-    run("cmake", "--build", build, "--target", "muster-netns", check=True, timeout=800)
-    assert "muster-netns" in run(build / "muster-netns", "--help").stderr
+    """This program has four sources. Every other one needs at least sixty, which take ten minutes on a slow core."""
+    run("cmake", "--build", build, "--target", "muster-ipset", check=True, timeout=400)
+    assert "muster-ipset" in run(build / "muster-ipset", "--help").stderr
 
 
 def test_configuration_has_no_warning_without_the_test_dependencies(directory):
