@@ -59,6 +59,30 @@ def test_failure_of_either_concurrent_test_fails_the_stage_operations(project, p
     assert done.returncode == 1 and "the cause" in done.stdout
 
 
+def results(output):
+    return dict(re.findall(r"^(\w+) +(passed|FAILED|not run) ", output.partition("summary\n")[2], re.MULTILINE))
+
+
+def test_time_limit_omits_only_optional_stages_and_resume_runs_them(project):
+    late = run(project / "tests/stage", "--start-within", "0", "ci", check=True)
+    omitted = [stage for stage, result in results(late.stdout).items() if result == "not run"]
+    assert omitted == ["page", "alerts", "docker", "bpf", "vm", "new_seeds", "timing"]
+    assert re.findall(r"stage: (\w+)", late.stdout) == ["operations", "extended", "hosts", "lint"]
+    assert f"sudo tests/stage {' '.join(omitted)}" in late.stderr
+    assert re.findall(r"stage: (\w+)", run(project / "tests/stage", "--resume", "ci", check=True).stdout) == omitted
+
+
+def test_every_stage_runs_within_the_time_limit(project):
+    done = run(project / "tests/stage", "--start-within", "3600", "ci", check=True)
+    assert set(results(done.stdout).values()) == {"passed"} and "NOT RUN" not in done.stderr
+
+
+def test_time_limit_does_not_hide_a_failure(project):
+    write_stub(project / "tests/lint", "exit 1")
+    done = run(project / "tests/stage", "--start-within", "-5", "ci")
+    assert (done.returncode, results(done.stdout)["lint"]) == (1, "FAILED")
+
+
 def test_interrupt_ends_the_background_work(project):
     write_stub(project / "tests/lint", "echo $$ >pid.new; mv pid.new pid; exec sleep 300")
     with background("env", "--default-signal=INT", project / "tests/stage", "ci", stdout=subprocess.PIPE) as stage:
