@@ -235,9 +235,12 @@ class Container(Host):
         return self.query("leader.mesos") is not None
 
     def exit(self) -> None:
-        """Ends the container without a DEL, and waits until the kernel has removed its interface."""
+        """Ends the container without a DEL, and deletes its interface.
+
+        The kernel would delete it too, but all namespaces share one cleanup queue, which can lag by minutes in a parallel run.
+        """
+        self.node.ip(f"link del {self.link}")
         self.remove()
-        wait_until(lambda: self.link not in self.node.ip("link"), f"{self.link} is gone")
 
 
 HostType = TypeVar("HostType", bound=Host)

@@ -30,10 +30,10 @@ def test_containers_in_the_previous_range_work_until_they_exit():
         done = one.muster("networks")
         assert done.returncode == PROBLEM and mentions(done.stdout, old_a.id), done
 
-        old_a.remove()
+        old_a.exit()
         one.wait_for_no_problems()
         wait_until(lambda: a.reaches(old_b.address), "the other node's old container is still reachable")
-        old_b.remove()
+        old_b.exit()
         wait_until(lambda: any("10.244." not in node.ip("route") for node in overlay.nodes), "the previous range is released", interval=0.4)
 
 
@@ -94,7 +94,7 @@ def test_containers_keep_dns_and_egress_when_the_node_address_changes():
         wait_until(lambda: new.has_dns() and new.reaches(peer.address), "a new container works")
         wait_until(lambda: old.has_dns() and old.reaches(one.address), "the old container has DNS and egress")
         wait_until(lambda: containers_to_restart(two) == [(old.address, old.id, False)], "the old container is listed as unreachable")
-        old.remove()
+        old.exit()
         two.wait_for_no_problems()
 
 

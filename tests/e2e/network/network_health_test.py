@@ -74,7 +74,7 @@ def test_interface_that_is_down_in_the_container_is_reported(dual_stack):
     container = dual_stack.add_container(dual_stack.nodes[1])
     container.ip("link set eth0 down")
     container.node.wait_for_problem(container.address)
-    container.remove()
+    container.exit()
 
 
 def test_disabled_forwarding_is_reported(single_node):
