@@ -41,6 +41,13 @@ bool exceeds_limits(const Labels& labels) noexcept {
   return labels.size() > kMaxEdgeLabelCount || size_of(labels) > kMaxEdgeLabels;
 }
 
+/// JSON has no comments, so operators disable a label by putting one of these marks before its
+/// name.
+bool is_commented_out(std::string_view name) noexcept {
+  return !name.empty() && std::string_view{"#_xX"}.contains(name.front()) &&
+         equals_ignoring_case(name.substr(1, kPrefix.size()), kPrefix);
+}
+
 /// Returns true for names such as HAPROXI_0_AUTH, which the ingress must see to close their ports.
 bool is_access_label_with_typo_in_prefix(std::string_view name) noexcept {
   const auto ends_with = [name](std::string_view end) {
@@ -50,7 +57,7 @@ bool is_access_label_with_typo_in_prefix(std::string_view name) noexcept {
   const auto is_prefix = [name](std::size_t size) {
     return is_one_typo_apart(name.substr(0, size), kPrefix);
   };
-  return (ends_with("AUTH") || ends_with("ACL")) &&
+  return (ends_with("AUTH") || ends_with("ACL")) && !is_commented_out(name) &&
          (is_prefix(kPrefix.size() - 1) || is_prefix(kPrefix.size()) ||
           is_prefix(kPrefix.size() + 1));
 }

@@ -51,6 +51,18 @@ TEST_CASE("an access label with a typo in its prefix is kept") {
   }
 }
 
+TEST_CASE("an access label that is commented out is no typo") {
+  for (const std::string_view name :
+       {"#HAPROXY_0_AUTH", "xHAPROXY_0_AUTH", "XHAPROXY_0_AUTH",
+        "_HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL", "OLD_HAPROXY_0_AUTH"}) {
+    CHECK_FALSE_MESSAGE(is_edge_label(name), name);
+  }
+  for (const std::string_view name :
+       {" HAPROXY_0_AUTH", "HHAPROXY_0_AUTH", "-HAPROXY_0_AUTH", "XAPROXY_0_AUTH"}) {
+    CHECK_MESSAGE(is_edge_label(name), name);
+  }
+}
+
 TEST_CASE("an app with too many edge labels keeps only those that define its routes") {
   Labels kept;
   keep_edge_label("HAPROXY_0_VHOST", "a.org", kept);
