@@ -95,7 +95,8 @@ def test_daemon_restart_does_not_move_the_address(site):
     with site.traffic(*site.server) as clients:
         began = time.monotonic()
         one.stop()
-        time.sleep(DOWNTIME_SECONDS)  # the fault: longer than two failed checks
+        # The fault lasts longer than two failed checks. It includes the exit, which can take seconds on a busy machine.
+        time.sleep(max(0, began + DOWNTIME_SECONDS - time.monotonic()))
         site.start()
         assert time.monotonic() - began < SHORT_RESTART_SECONDS, "timed out restarting the daemon"
         assert_address_stays(site, one, clients)
