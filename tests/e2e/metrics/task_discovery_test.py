@@ -13,9 +13,9 @@ from testkit.web import request
 require_programs("prometheus")
 
 REFRESH_SECONDS = 2
-# Responds to every request with one metric.
+# Responds to every request with one metric. Prometheus 3 requires the content type.
 EXPORTER = ("exec python3 -S -c \"import socket, sys\nserver = socket.create_server(('', int(sys.argv[1])))\nwhile True:\n"
-            "  with server.accept()[0] as client: client.recv(4096) and client.send(b'HTTP/1.0 200 OK\\r\\n\\r\\nanswer 42\\n')\" ")
+            "  with server.accept()[0] as client: client.recv(4096) and client.send(b'HTTP/1.0 200 OK\\r\\nContent-Type: text/plain\\r\\n\\r\\nanswer 42\\n')\" ")
 PORTS = [{"containerPort": 9100, "hostPort": 0, "name": "metrics"}, {"containerPort": 80, "hostPort": 0, "name": "http"}]
 APPS = [
     {"id": "/host", "cmd": EXPORTER + "$PORT0", "portDefinitions": [{"port": 0, "name": "metrics"}, {"port": 0, "name": "dns", "protocol": "udp"}]},
