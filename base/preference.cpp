@@ -11,12 +11,11 @@ TaskPreference preference_of(const Task& task) noexcept {
   if (task.health == Health::pending || health_of(task) == Health::unhealthy) {
     return TaskPreference::never;
   }
-  if (task.health_by_marathon == Health::pending) {
-    return is_stopping || task.host_down ? TaskPreference::never : TaskPreference::waiting;
-  }
   if (is_stopping) return task.host_down ? TaskPreference::never : TaskPreference::stopping;
-  if (task.agent_unreachable) return TaskPreference::agent_unreachable;
-  return task.host_down ? TaskPreference::host_down : TaskPreference::serving;
+  if (task.host_down && !task.agent_unreachable) return TaskPreference::host_down;
+  // A partition that hides the agent from Mesos usually fails Marathon's checks too.
+  if (task.health_by_marathon == Health::pending) return TaskPreference::waiting;
+  return task.agent_unreachable ? TaskPreference::agent_unreachable : TaskPreference::serving;
 }
 
 }  // namespace muster

@@ -20,7 +20,7 @@ enum class TaskPreference : std::uint8_t {
   stopping,
   /// The task was healthy, but its host is unreachable or has rebooted.
   host_down,
-  /// The task fails a check, is drained, replaced or not running, or is in several classes above.
+  /// The task fails a check, is drained, replaced or not running, or is stopping on a lost host.
   never,
 };
 

@@ -91,6 +91,24 @@ def test_failing_task_gets_no_connection_while_another_one_works(directory):
         assert tasks_with_traffic(cluster, 1) == {failing, *others}
 
 
+def test_only_task_keeps_serving_when_neither_marathon_nor_mesos_reaches_it(directory):
+    """Both usually run on the same hosts, so one partition causes both doubts."""
+    web = web_app(directory) | {"instances": 1, "unreachableStrategy": {"inactiveAfterSeconds": 600, "expungeAfterSeconds": 900}}
+    with Cluster([web], nodes=2, discovery=True) as cluster:
+        def task_on(node):
+            return cluster.get(node, "/v1/tasks?app=web")[0]
+
+        cluster.wait_for_backends(1)
+        task = wait_until(lambda: task_on(1)["health"] == "healthy" and cluster.tasks("/web")[0], "Marathon's check passes")
+        host = int(str(task["node"]).removeprefix("node"))
+        client = 3 - host
+        (directory / task_ids(cluster)[0]).unlink()
+        wait_until(lambda: task_on(client)["health"] == "pending", "Marathon's check fails")
+        cluster.inject_faults("10.66.0.250:5050", {"fault": "agent", "node": host, "act": "unreachable"}, via=client)
+        wait_until(lambda: task_on(client)["agent_unseen"], "Mesos has lost the agent")
+        assert tasks_with_traffic(cluster, client) == {task_on(client)["id"]}
+
+
 def test_ingress_avoids_the_failing_task_and_ignores_the_app_definitions(directory):
     def responses():
         return cluster.output(2, "curl", "-s", "-m", "20", "-w", "%{http_code}\n", "-H", "Host: www.example.org", *["http://10.66.0.1/"] * 12)

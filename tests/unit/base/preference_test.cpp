@@ -31,9 +31,11 @@ TEST_CASE("the preference of a task follows from its state, checks, host and exc
       {kRunning, pending, unchecked, Host::up, TaskPreference::never},
       {kKilling, unchecked, unhealthy, Host::up, TaskPreference::never},
       {kRunning, unchecked, unhealthy, Host::agent_lost, TaskPreference::never},
-      // Nor is a task with two doubts.
-      {kKilling, unchecked, pending, Host::up, TaskPreference::never},
-      {kRunning, unchecked, pending, Host::agent_lost, TaskPreference::never},
+      // Waiting for Marathon removes no last resort.
+      {kKilling, unchecked, pending, Host::up, TaskPreference::stopping},
+      {kRunning, unchecked, pending, Host::agent_lost, TaskPreference::waiting},
+      {kRunning, unchecked, pending, Host::down, TaskPreference::host_down},
+      {kKilling, unchecked, pending, Host::down, TaskPreference::never},
       {kKilling, healthy, unchecked, Host::down, TaskPreference::never},
       {TaskState::staging, unchecked, pending, Host::up, TaskPreference::never},
       {TaskState::killed, healthy, healthy, Host::up, TaskPreference::never},
