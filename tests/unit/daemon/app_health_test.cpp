@@ -196,6 +196,13 @@ TEST_CASE_FIXTURE(WebApp, "a new app may start slowly, but its tasks must be lau
   CHECK(state(720) == "degraded instances_missing");
 }
 
+TEST_CASE_FIXTURE(WebApp, "without a scheduler's count, a failed app wants the tasks that it has") {
+  apply(0, {added(instance(1, Health::pending)), added(instance(2, Health::pending))});
+  CHECK(health(599).wanted == 0);
+  CHECK(state(600) == "failed health_pending");
+  CHECK(health(600).wanted == 2);
+}
+
 TEST_CASE_FIXTURE(WebApp, "a task whose readiness check was canceled is a fault immediately") {
   scale(0, 2);
   apply(0, {added(instance(1)), added(instance(2, Health::pending))});
