@@ -237,7 +237,7 @@ class Container(Host):
     def exit(self) -> None:
         """Ends the container without a DEL, and deletes its interface.
 
-        The kernel would delete it too, but all namespaces share one cleanup queue, which can lag by minutes in a parallel run.
+        The kernel would delete it too, but asynchronously and without a time limit.
         """
         self.node.ip(f"link del {self.link}")
         self.remove()

@@ -213,7 +213,7 @@ def test_container_cannot_reach_the_loopback_address_of_the_node(node, pair):
 def test_host_port_of_a_dead_container_is_reused_and_survives_its_late_del(node, outside):
     ports = [(8082, 80, "tcp")]
     dead = attach(node, ports)
-    dead.ip("link del eth0")  # the kernel's own cleanup can lag by minutes in a parallel run
+    dead.ip("link del eth0")  # the kernel's own cleanup has no time limit
     dead.remove()
     node.wait_for_no_links()
     successor = attach(node, ports)
