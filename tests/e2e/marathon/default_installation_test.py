@@ -92,7 +92,7 @@ def test_failing_task_gets_no_connection_while_another_one_works(directory):
 
 
 def test_only_task_keeps_serving_when_neither_marathon_nor_mesos_reaches_it(directory):
-    """Both usually run on the same hosts, so one partition causes both doubts."""
+    """Marathon and the Mesos masters usually share hosts, so one partition affects both."""
     web = web_app(directory) | {"instances": 1, "unreachableStrategy": {"inactiveAfterSeconds": 600, "expungeAfterSeconds": 900}}
     with Cluster([web], nodes=2, discovery=True) as cluster:
         def task_on(node):
