@@ -520,6 +520,10 @@ std::map<std::string, double> shown(Node& node, const std::string& vip) {
   return values;
 }
 
+/// The traffic metrics pause for 100 times the CPU time of their last update. An update walks the
+/// kernel's hash tables, which can take a tenth of a second even if they are empty.
+constexpr std::chrono::seconds kTrafficUpdateLimit{60};
+
 TEST_CASE("a VIP's open connections, their bytes and the time to connect are shown") {
   MUSTER_NEEDS_NETNS();
   Topology net;
@@ -529,14 +533,10 @@ TEST_CASE("a VIP's open connections, their bytes and the time to connect are sho
   options.reconcile_interval = std::chrono::milliseconds{300};
   Node node{net.node, options};
   node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
-  const auto eventually = [&](const std::function<bool(std::map<std::string, double>)>& holds) {
-    for (int i = 0; i < 100; ++i) {
-      if (holds(shown(node, "tcp/11.0.0.1:80"))) return true;
-      std::this_thread::sleep_for(std::chrono::milliseconds{100});
-    }
-    return false;
+  const auto metrics_show = [&](const std::function<bool(std::map<std::string, double>)>& holds) {
+    return eventually([&] { return holds(shown(node, "tcp/11.0.0.1:80")); }, kTrafficUpdateLimit);
   };
-  REQUIRE(eventually([](auto now) { return now["muster_lb_bytes_counted"] == 1; }));
+  REQUIRE(metrics_show([](auto now) { return now["muster_lb_bytes_counted"] == 1; }));
   CHECK_FALSE(shown(node, "tcp/11.0.0.1:80").contains("muster_lb_vip_open_connections"));
 
   std::vector<Socket> open;
@@ -549,7 +549,7 @@ TEST_CASE("a VIP's open connections, their bytes and the time to connect are sho
   }
   // On bpf the node's own connections are the backend's from the start.
   const double through_vip = on_bpf() ? 1 : 2;
-  CHECK(eventually([&](auto now) {
+  CHECK(metrics_show([&](auto now) {
     return now["muster_lb_vip_open_connections"] == through_vip &&
            now["muster_lb_vip_bytes_total received"] >= through_vip * 1000;
   }));
@@ -560,7 +560,7 @@ TEST_CASE("a VIP's open connections, their bytes and the time to connect are sho
   CHECK(now["muster_lb_vip_connect_seconds"] < 0.1);
 
   net.node.shell("sysctl -qw net.netfilter.nf_conntrack_acct=0");
-  CHECK(eventually([](auto then) {
+  CHECK(metrics_show([](auto then) {
     return then["muster_lb_bytes_counted"] == 0 && !then.contains("muster_lb_vip_bytes_total sent");
   }));
 }
@@ -575,7 +575,8 @@ double open_connections(Node& node) {
 void wait_for_traffic_updates(const Topology& net, Node& node) {
   for (const int setting : {1, 0}) {
     net.node.sysctl("net/netfilter/nf_conntrack_acct", std::to_string(setting));
-    REQUIRE(eventually([&] { return shown(node, "")["muster_lb_bytes_counted"] == setting; }));
+    REQUIRE(eventually([&] { return shown(node, "")["muster_lb_bytes_counted"] == setting; },
+                       kTrafficUpdateLimit));
   }
 }
 
@@ -604,7 +605,7 @@ TEST_CASE("scrapes: conntrack is not dumped until a connection passes the load b
   wait_for_traffic_updates(net, node);
   CHECK(open_connections(node) == 0);
   const Socket balanced = connect_from_client(net);
-  CHECK(eventually([&] { return open_connections(node) == 2; }));
+  CHECK(eventually([&] { return open_connections(node) == 2; }, kTrafficUpdateLimit));
 }
 
 TEST_CASE("scrapes: connections that no counter reveals are still counted") {
@@ -619,7 +620,7 @@ TEST_CASE("scrapes: connections that no counter reveals are still counted") {
   std::optional<Node> node{std::in_place, net.node, options};
   node->add(web);
   std::optional<Socket> connection = connect_from_client(net);
-  REQUIRE(eventually([&] { return open_connections(*node) == 1; }));
+  REQUIRE(eventually([&] { return open_connections(*node) == 1; }, kTrafficUpdateLimit));
 
   SUBCASE("after a restart") {
     node.reset();
@@ -636,11 +637,11 @@ TEST_CASE("scrapes: connections that no counter reveals are still counted") {
   SUBCASE("from a client that affinity remembers") {
     connection.reset();
     server.accept();
-    REQUIRE(eventually([&] { return open_connections(*node) == 0; }));
+    REQUIRE(eventually([&] { return open_connections(*node) == 0; }, kTrafficUpdateLimit));
     wait_for_traffic_updates(net, *node);
     connection.emplace(connect_from_client(net));
   }
-  CHECK(eventually([&] { return open_connections(*node) == 1; }));
+  CHECK(eventually([&] { return open_connections(*node) == 1; }, kTrafficUpdateLimit));
   wait_for_traffic_updates(net, *node);
   CHECK(open_connections(*node) == 1);
 }
