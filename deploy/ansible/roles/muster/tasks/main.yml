@@ -23,8 +23,10 @@
   ansible.builtin.include_tasks: dnsmasq.yml
   when: muster_resolver == 'dnsmasq'
 
+# Until Docker is set up, the daemon reports its missing networks. The Docker setup therefore has its own gate.
 - name: Wait for the daemon
   ansible.builtin.import_tasks: wait.yml
+  when: not muster_docker | bool
 
 - name: Set up Docker
   ansible.builtin.include_tasks: docker.yml
