@@ -14,6 +14,7 @@ if(NOT MUSTER_PORTABLE)
   if(NOT libstdcxx MATCHES "^(/usr)?/lib")
     set(MUSTER_PRIVATE_LIBSTDCXX ${libstdcxx})
     cmake_path(GET libstdcxx PARENT_PATH CMAKE_BUILD_RPATH)
-    set(CMAKE_INSTALL_RPATH $ORIGIN/../lib/muster)  # the programs are in bin and libexec
+    # The programs are in bin and libexec. The loader ignores $ORIGIN without /proc, as in the chroot that builds an image.
+    set(CMAKE_INSTALL_RPATH $ORIGIN/../lib/muster /usr/lib/muster)
   endif()
 endif()
