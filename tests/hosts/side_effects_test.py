@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 
 import pytest
 
@@ -138,11 +139,11 @@ class DockerNode:
                 "for chain in INPUT FORWARD DOCKER-USER; do iptables -I $chain -s 198.51.100.0/24 -m comment --comment site-rule -j DROP; done")
         control.set_inventory({"hosts": {host.address: control.connection(host)}})
 
-    def run_role(self, mode, is_released=False, has_docker_network=True):
+    def run_role(self, mode, is_released=False, has_docker_network=True, **variables):
         config = {"mesos": {"masters": [MASTER_URL]}, "policy": {"mode": mode},
                   "network": {"dcos": {"subnet": "9.0.0.0/8", "docker": has_docker_network}}}
         return self.control.playbook("site.yml", muster_package_file=str(package_of(self.control, is_released)), muster_config=config,
-                                     muster_docker=True, muster_docker_restart=True)
+                                     **{"muster_docker": True, "muster_docker_restart": True, **variables})
 
     def restarts_docker(self, *arguments, **options):
         """Runs the role, and returns true if Docker has a new process."""
@@ -203,7 +204,9 @@ def test_other_programs_see_no_change(host, name):
         restore_registration(host, "0.5.0", SETUPS[name])
     host.sh(f"dpkg -i {DEB}")
     check("an upgrade")
-    assert "would write" not in host.sh("muster resolv install --dry-run")
+    # A repeated installation also refreshes the backups, if dhcpcd or openresolv has rewritten resolv.conf.
+    pending = re.findall(r"would write (\S+)", host.sh("muster resolv install --dry-run"))
+    assert set(pending) <= {"/etc/resolv.conf.before-muster", "/etc/resolv.conf.bak"}
 
     host.sh("apt-get purge -y muster")
     check("the removal", is_registered=False)
@@ -228,6 +231,14 @@ def test_role_makes_only_the_intended_differences(node):
         before = after
     assert set(differences) == INTENDED_DIFFERENCES, "\n".join(map(str, differences.items()))
     check_no_trace_of_the_interface(node.host)
+
+
+def test_role_sets_up_docker_on_a_node_that_already_reports_the_missing_network(node):
+    """In a fleet, all daemons start first. Most have run for minutes when the role reaches their Docker setup."""
+    node.run_role("off", muster_docker=False, muster_wait_seconds=0)
+    node.host.wait_until(lambda: "Docker network dcos is missing" in str(node.host.status()["problems"]), "the status reports the network")
+    node.run_role("off")
+    node.host.sh("docker network inspect dcos")
 
 
 def test_role_leaves_the_restart_of_an_auditing_node_to_the_operator(node):
