@@ -64,7 +64,8 @@ def test_upgrade_and_rollback_fail_no_request(site, mode):
         if mode == "off":
             for host in cluster.hosts:
                 host.sh(f"rm {POLICY_FILE}; systemctl reload muster")
-                check_cluster(cluster)
+                cluster.check_clients()  # until the last host has followed, the status reports the mixed modes
+            check_cluster(cluster)
             assert cluster.is_policy_enforced()
 
         for host in cluster.hosts:
