@@ -40,7 +40,7 @@ if(MUSTER_BPF)
   muster_vm_test("bpf, main scenarios" debian12 vm "MUSTER_LB_DRIVER=bpf MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},*bpf*'")
 endif()
 
-# In the stage kernels. The excluded scenarios measure speed, which emulation distorts.
+# In the stages kernel_NAME. The excluded scenarios measure speed, which emulation distorts.
 set(all_scenarios "-tce=*ten*thousand*,fifty*namespaces*")
 set(without_bpf "${all_scenarios},on*bpf*,bpf*and*nft*")
 set(tests_with_a_driver "e2e/daemon/every_feature_test.py e2e/routing/lb_outside_test.py e2e/routing/masquerading_test.py e2e/routing/other_hosts_test.py e2e/policy/policy_example_test.py")

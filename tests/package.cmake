@@ -30,11 +30,11 @@ foreach(case model secrets sbom)
   muster_script_test("security: ${case}" LABELS unit TIMEOUT 200 COMMAND package/security_test.py ${muster_and_source} ${case})
 endforeach()
 
-# These need the release build and many Debian packages: tests/stage release. The stage hosts also runs the hardening test.
+# These need the release build and many Debian packages: tests/stage long and packages. The stage hosts also runs the hardening test.
 muster_script_test("package: systemd accepts the units" LABELS long TIMEOUT 60 COMMAND package/files_test.py ${muster_and_source} units)
 muster_pytest("security: hardening" package/hardening_test.py LABELS long)
 foreach(case bullseye bookworm trixie rpm exchange upgrade)
-  muster_script_test("portable packages: ${case}" LABELS long TIMEOUT 1800 COMMAND package/built ${PROJECT_BINARY_DIR} portable ${case})
+  muster_script_test("portable packages: ${case}" LABELS long packages TIMEOUT 1800 COMMAND package/built ${PROJECT_BINARY_DIR} portable ${case})
 endforeach()
-muster_script_test("package: the container image builds and runs with two capabilities" LABELS long TIMEOUT 600
+muster_script_test("package: the container image builds and runs with two capabilities" LABELS long packages TIMEOUT 600
   COMMAND package/built ${PROJECT_BINARY_DIR} image)
