@@ -69,7 +69,11 @@ function(muster_test name)
   target_link_libraries(${name} PRIVATE muster_test_main muster_options ${arg_DEPENDS})
 
   # doctest's script cannot pass a list, but CTest accumulates repeated LABELS.
-  set(properties LABELS ${area} LABELS ${arg_LABEL} TIMEOUT 300 SKIP_RETURN_CODE 77)
+  set(timeout 300)
+  if(MUSTER_SANITIZE)  # the simulations are then several times slower
+    set(timeout 1500)
+  endif()
+  set(properties LABELS ${area} LABELS ${arg_LABEL} TIMEOUT ${timeout} SKIP_RETURN_CODE 77)
   if(arg_LABEL STREQUAL sim)
     list(APPEND properties PROCESSORS 4)  # one whole core; see test_slots in common.sh
   endif()

@@ -59,7 +59,7 @@ struct Fixture {
   /// Lets the loop run until `done`, at most some seconds.
   template <class Done>
   bool until(Done done) {
-    const TimePoint limit = Clock::now() + std::chrono::seconds{20};
+    const TimePoint limit = Clock::now() + std::chrono::seconds{120};  // for sanitized builds
     while (!done()) {
       if (Clock::now() > limit) return false;
       context.restart();
