@@ -42,6 +42,12 @@ Task web(int i) {
               {"192.168.0.1:80"});
 }
 
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+constexpr std::chrono::seconds kWaitLimit{120};
+#else
+constexpr std::chrono::seconds kWaitLimit{20};
+#endif
+
 /// A Balancer on a fake kernel, and a loop that is run by hand.
 struct Fixture {
   explicit Fixture(FakeKernel& kernel, BalancerOptions options = {})
@@ -56,10 +62,10 @@ struct Fixture {
     context.run();
   }
   void run() { group.spawn(balancer.run()); }
-  /// Lets the loop run until `done`, at most some seconds.
+  /// Runs the event loop until `done` returns true. Returns false after kWaitLimit.
   template <class Done>
   bool until(Done done) {
-    const TimePoint limit = Clock::now() + std::chrono::seconds{120};  // for sanitized builds
+    const TimePoint limit = Clock::now() + kWaitLimit;
     while (!done()) {
       if (Clock::now() > limit) return false;
       context.restart();
