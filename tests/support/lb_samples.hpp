@@ -14,15 +14,11 @@
 #include "base/cluster_delta.hpp"
 #include "base/rng.hpp"
 #include "lb/core/plan.hpp"
+#include "tests/support/addresses.hpp"
 
 /// Short ways to write tasks, Vips and deltas in the load balancer's tests.
 namespace muster::testing {
 
-inline IpAddress ip(std::string_view text) {
-  const auto address = IpAddress::parse(text);
-  MUSTER_ASSERT(address);
-  return *address;
-}
 inline Endpoint at(std::string_view text) {
   const auto endpoint = Endpoint::parse(text);
   MUSTER_ASSERT(endpoint);
@@ -33,11 +29,6 @@ inline Vip tcp(std::string_view text) {
 }
 inline Vip udp(std::string_view text) {
   return {Protocol::udp, at(text)};
-}
-inline Port port(std::uint64_t number) {
-  const auto port = Port::from(number);
-  MUSTER_ASSERT(port);
-  return *port;
 }
 inline VipLabel named(std::string name, std::uint64_t number, Protocol protocol = Protocol::tcp) {
   return {VipName{std::move(name)}, port(number), protocol};

@@ -10,16 +10,9 @@
 
 #include "base/observation.hpp"
 #include "base/task.hpp"
+#include "tests/support/addresses.hpp"
 
 namespace muster::testing {
-
-inline IpAddress ip(std::string_view text) {
-  return IpAddress::parse(text).value();
-}
-
-inline Port port(unsigned number) {
-  return Port::from(number).value();
-}
 
 inline std::uint32_t hash_of(const std::string& id) {
   std::uint32_t hash = 0;
