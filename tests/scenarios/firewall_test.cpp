@@ -61,6 +61,11 @@ const Choices kIptablesMatches{"-s 10.9.0.2",
 const Choices kNftUnknowns{"meta mark 7", "meta length > 10"};
 const Choices kIptablesUnknowns{"-m mark --mark 7", "-m length --length 10:2000"};
 
+const Choices kNftVerdicts{"accept", "drop", "return"};
+const Choices kNftJumps{"jump", "goto"};
+const Choices kIptablesVerdicts{"-j ACCEPT", "-j DROP", "-j RETURN"};
+const Choices kIptablesJumps{"-j", "-g"};
+
 constexpr int kChains = 5;  // 0 and 1 are the base chains; a chain jumps only to later ones
 
 class RulesetGenerator {
@@ -90,7 +95,7 @@ class RulesetGenerator {
       for (auto rules = random_() % 4; rules > 0; --rules) {
         text += "-A " + names[static_cast<std::size_t>(chain)] + ' ' + pick(kIptablesMatches) +
                 unknown(kIptablesUnknowns) + ' ' +
-                verdict(chain, {"-j ACCEPT", "-j DROP", "-j RETURN"}, {"-j", "-g"}) + '\n';
+                verdict(chain, kIptablesVerdicts, kIptablesJumps) + '\n';
       }
     }
     return text + "COMMIT\nEND";
@@ -117,7 +122,7 @@ class RulesetGenerator {
       rule += pick(has_catch_all_ && random_() % 2 == 0 ? kCatchAllMaps : kNftMaps);
     }
     for (std::size_t at = rule.find('@'); at != std::string::npos; at = rule.find('@')) {
-      rule.replace(at, 1, verdict(chain, {"accept", "drop", "return"}, {"jump", "goto"}));
+      rule.replace(at, 1, verdict(chain, kNftVerdicts, kNftJumps));
     }
     return rule;
   }
