@@ -285,8 +285,17 @@ TEST_CASE("a connection that bpf has translated keeps its peer address with new 
   node.reset();
   // Incomplete pins are replaced, like those of another version.
   std::filesystem::remove(net.node.run([] { return *bpf::pin_folder("muster"); }) + "/about");
-  node.emplace(net.node, in_room(), "bpf");
-  node->add(web(1));
+  int wrong_addresses = 0;
+  {
+    const std::jthread observer{[&](const std::stop_token& stop) {
+      for (; !stop.stop_requested(); std::this_thread::sleep_for(std::chrono::microseconds{200})) {
+        if (attempt.socket->peer() != at("11.0.0.1:80")) ++wrong_addresses;
+      }
+    }};
+    node.emplace(net.node, in_room(), "bpf");
+    node->add(web(1));
+  }
+  CHECK(wrong_addresses == 0);
   CHECK(attempt.socket->peer() == at("11.0.0.1:80"));
 }
 

@@ -9,6 +9,7 @@
 #include <cstring>
 #include <fcntl.h>
 #include <filesystem>
+#include <map>
 #include <memory>
 #include <string_view>
 #include <sys/stat.h>
@@ -184,8 +185,32 @@ std::optional<Maps> adopt(const Place& place) {
   return maps;
 }
 
+/// The links that attach earlier programs to the same cgroup, by program name.
+using EarlierLinks = std::map<std::string_view, UniqueFd>;
+
+EarlierLinks open_earlier_links(const Place& place) {
+  EarlierLinks links;
+  for (const char* name : kPrograms) {
+    if (attached(place, name)) links.emplace(name, open_pin(place, std::string{"link-"} + name));
+  }
+  return links;
+}
+
+/// Attaches a program and pins its link. An earlier link gets the program atomically, so that open
+/// sockets see the VIP's address throughout. Returns 0 or a negative errno.
+int attach_program(const Place& place, const bpf_program* program, const EarlierLinks& earlier) {
+  const std::string name = bpf_program__name(program);
+  const std::string path = place.folder + "/link-" + name;
+  if (const auto found = earlier.find(name); found != earlier.end()) {
+    const int error = ::bpf_link_update(found->second.get(), bpf_program__fd(program), nullptr);
+    return error != 0 ? error : ::bpf_obj_pin(found->second.get(), path.c_str());
+  }
+  const Link link{bpf_program__attach_cgroup(program, place.cgroup.get())};
+  return link ? bpf_link__pin(link.get(), path.c_str()) : -errno;
+}
+
 /// 0, or an errno below zero.
-int pin_all(const Place& place, bpf_object* object) {
+int pin_all(const Place& place, bpf_object* object, const EarlierLinks& earlier) {
   const std::string parent = place.folder.substr(0, place.folder.rfind('/'));
   for (const std::string& folder : {parent, place.folder}) {
     if (::mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) return -errno;
@@ -196,10 +221,7 @@ int pin_all(const Place& place, bpf_object* object) {
   }
   for (const char* name : kPrograms) {
     const bpf_program* program = bpf_object__find_program_by_name(object, name);
-    const Link link{bpf_program__attach_cgroup(program, place.cgroup.get())};
-    if (!link) return -errno;
-    const int error = bpf_link__pin(link.get(), (place.folder + "/link-" + name).c_str());
-    if (error != 0) return error;
+    if (const int error = attach_program(place, program, earlier)) return error;
   }
   // Last: what has no `about` is half done, and made anew.
   bpf_map* map = bpf_object__find_map_by_name(object, "about");
@@ -218,6 +240,7 @@ Result<Maps> attach(const std::string& table, const std::string& cgroup, std::st
   if (!place) return place.error();
   if (auto there = adopt(*place)) return std::move(*there);
   const SocketMaps earlier{.dialled = dialled_before(table), .flows = open_pin(*place, "flows")};
+  const EarlierLinks links = open_earlier_links(*place);  // keeps the earlier programs running
   const auto removed = unpin(table);
   if (!removed) {
     detail = place->folder + ": " + removed.error().message();
@@ -225,7 +248,7 @@ Result<Maps> attach(const std::string& table, const std::string& cgroup, std::st
   }
   const auto object = load(place->cookie, earlier, detail);
   if (!object) return object.error();
-  if (const int error = pin_all(*place, object->get())) {
+  if (const int error = pin_all(*place, object->get(), links)) {
     detail = "cannot attach the BPF programs to the cgroup and pin them in " + place->folder +
              ": " + words_of(error);
     if (!unpin(table)) detail += "; some pinned objects could not be removed";

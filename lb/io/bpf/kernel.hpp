@@ -20,8 +20,8 @@ struct Maps {
 
 /// Attaches the programs to `cgroup` (a folder of cgroup2) for the calling thread's network
 /// namespace, and pins all of it; or takes over what an earlier run has pinned, if that is the same
-/// programs at the same cgroup. Other programs of ours are replaced: nftables serves meanwhile, and
-/// the maps of connected sockets and UDP flows are kept.
+/// programs at the same cgroup. Other programs of ours are replaced without a gap, and the maps of
+/// connected sockets and UDP flows are kept. nftables serves until the new maps are filled.
 /// Errors: lb::Errc; `detail` says more.
 Result<Maps> attach(const std::string& table, const std::string& cgroup, std::string& detail);
 
