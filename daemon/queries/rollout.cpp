@@ -25,7 +25,7 @@ std::string unready_reason(const Task& task) {
   }
   if (task.state != TaskState::running) return "is not running yet";
   const Health health = health_of(task);
-  return health == Health::pending ? "is waiting for its first health check or its readiness check"
+  return health == Health::pending     ? "is waiting for a successful health or readiness check"
          : health == Health::unhealthy ? "is unhealthy"
                                        : "";
 }

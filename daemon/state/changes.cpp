@@ -44,12 +44,15 @@ Weights weights_of(const Task* task) {
   return out;
 }
 
-std::string why_drains(const Task& task) {
+std::string why_drains(const Task& task, bool was_in_service) {
   if (task.state == TaskState::killing) {
     return is_from_mesos(task) ? "being killed" : "its name has no records";
   }
   if (task.exclusion == Exclusion::drained) return "requested with muster drain";
-  return health_of(task) == Health::pending ? "waiting for its first health check" : "unhealthy";
+  if (health_of(task) != Health::pending) return "unhealthy";
+  // A task that fails a check of a discovered Marathon is pending again.
+  return was_in_service ? "waiting for a successful health check"
+                        : "waiting for its first health check";
 }
 
 void describe(const Change<Task>& change, Lines& lines, const std::set<AgentId>& unseen) {
@@ -76,8 +79,9 @@ void describe(const Change<Task>& change, Lines& lines, const std::set<AgentId>&
     } else if (weight > 0 && old->second == 0) {
       lines.emplace_back("back", about(key) + " is receiving traffic");
     } else if (weight == 0 && (old == before.end() || old->second > 0)) {
-      const char* const verb = old == before.end() ? " is not in service: " : " is draining: ";
-      lines.emplace_back("draining", about(key) + verb + why_drains(*change.after));
+      const bool was_in_service = old != before.end();
+      const char* const verb = was_in_service ? " is draining: " : " is not in service: ";
+      lines.emplace_back("draining", about(key) + verb + why_drains(*change.after, was_in_service));
     }
   }
   if (!before.empty() || !after.empty()) return;
