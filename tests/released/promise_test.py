@@ -3,9 +3,10 @@
 
 Each directory next to this file records one release. state/ is the state directory of one of its daemons, and the key `state` of
 promise.json lists the DNS records in it. For the last release, promise.json also lists the interfaces. To record a new release, run
---record once with the release's BUILD directory and the STATE directory of a daemon that has run with an overlay network and a
-container. That also removes the interfaces of the previous release. Other tests read the remaining files: `empty_apps` of an edge node
-with two suspended apps, `bird.conf`, and the files of `muster resolv install` for each resolver in `resolver-*`.
+--record once with the release's BUILD directory and the STATE directory of a daemon that has run with an overlay network and a container.
+That also removes the interfaces of the previous release. Delete entries that depend on timing or on the compiler, such as `.waiting_for[]`
+and libstdc++. Other tests read the remaining files: `empty_apps` of an edge node with two suspended apps, `bird.conf`, and the files of
+`muster resolv install` for each resolver in `resolver-*`.
 
 The test compares commands and options, configuration keys and their defaults, exit statuses, HTTP routes with their JSON
 keys and types, metrics and their labels, the files of the package, and the DNS records served from the saved state alone.
@@ -33,7 +34,7 @@ DNS_NAME_KEYS = re.compile(r"\.Records\.(As|AAAAs|SRVs|PTRs)\.[^.]+")
 PATHS = ("v1/status", "v1/vips", "v1/tasks", "v1/nodes", "v1/records", "v1/changes", "v1/version", "v1/config", "v1/enumerate",
          "v1/axfr", "v1/hosts/web.marathon.mesos", "v1/services/_web._tcp.marathon.mesos", "healthz", "readyz",
          "v1/networks", "v1/edge", "v1/calls", "v1/connectivity", "v1/connections?app=web", "v1/arrived?app=web", "v1/policy",
-         "v1/apps", "v1/diagnosis/app?app=web", "v1/diagnosis/vips?vip=web:80")
+         "v1/apps", "v1/diagnosis/app?app=web", "v1/diagnosis/vips?vip=web:80", "v1/prometheus", "v1/vips?summary=true")
 # Commands that run in a private namespace without a daemon.
 COMMANDS_WITHOUT_DAEMON = ("--version", "--help", "", "nosuch", "--nosuch", "status", "vips", "tasks", "members", "changes", "records", "keys", "vip", "vip web:80",
           "trace web:80", "resolve", "agent --config /nonexistent", "check-config /nonexistent", "check-config {good}",
