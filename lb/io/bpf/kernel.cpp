@@ -209,7 +209,7 @@ int attach_program(const Place& place, const bpf_program* program, const Earlier
   return link ? bpf_link__pin(link.get(), path.c_str()) : -errno;
 }
 
-/// 0, or an errno below zero.
+/// Pins the maps and attaches the programs. Returns 0 or a negative errno.
 int pin_all(const Place& place, bpf_object* object, const EarlierLinks& earlier) {
   const std::string parent = place.folder.substr(0, place.folder.rfind('/'));
   for (const std::string& folder : {parent, place.folder}) {

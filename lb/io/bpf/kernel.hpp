@@ -18,11 +18,11 @@ struct Maps {
   UniqueFd used;
 };
 
-/// Attaches the programs to `cgroup` (a folder of cgroup2) for the calling thread's network
-/// namespace, and pins all of it; or takes over what an earlier run has pinned, if that is the same
-/// programs at the same cgroup. Other programs of ours are replaced without a gap, and the maps of
-/// connected sockets and UDP flows are kept. nftables serves until the new maps are filled.
-/// Errors: lb::Errc; `detail` says more.
+/// Attaches the programs to the cgroup2 directory `cgroup`, for the calling thread's network
+/// namespace, and pins them with their maps. If the same programs are already attached to that
+/// cgroup, reuses them. Otherwise, replaces each earlier program atomically, and keeps the maps of
+/// connected sockets and UDP flows. nftables balances new connections until the VIPs are loaded.
+/// Fails with an lb::Errc, and describes the cause in `detail`.
 Result<Maps> attach(const std::string& table, const std::string& cgroup, std::string& detail);
 
 /// The map of the sockets that were connected through programs which are pinned; it outlives them.
