@@ -17,4 +17,5 @@ muster_script_test("layers: includes follow the architecture" LABELS unit COMMAN
 muster_pytest("layers: the check rejects a reversed include" unit/base/check_layers_test.py LABELS unit)
 muster_pytest("testkit: the API client fails if the daemon does not respond" e2e/api/testkit_api_test.py)
 muster_pytest("testkit: long waits back off" e2e/api/testkit_waiting_test.py LABELS unit)
+muster_pytest("testkit: threads may end while they are read" e2e/api/testkit_threads_test.py LABELS unit)
 muster_fuzzer(gzip_fuzz muster::base::http)

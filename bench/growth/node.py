@@ -15,6 +15,7 @@ from one_daemon import HTTP, READY, Daemon, Namespace
 from testkit import mesos, netns, wait_until
 from testkit.mesos_stream import StreamingMaster, task, value
 from testkit.namespaces import ip
+from testkit.threads import read_thread_files
 from testkit.web import fetch
 
 MASTER = ("127.0.0.1", 5050)
@@ -87,11 +88,7 @@ class BaseNode:
 
     def is_running(self) -> bool:
         """Returns true if a thread runs or waits for a CPU."""
-        for path in pathlib.Path(f"/proc/{self.daemon.process.pid}/task").glob("*/stat"):
-            with contextlib.suppress(OSError):
-                if path.read_text().rpartition(") ")[2].startswith("R"):
-                    return True
-        return False
+        return any(stat.rpartition(") ")[2].startswith("R") for stat in read_thread_files(self.daemon.process.pid, "stat"))
 
     def wait_until_idle(self) -> None:
         idle_checks = 0

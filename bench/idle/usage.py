@@ -5,9 +5,9 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from fleet.usage import proc_field
 from one_daemon import process_cpu_seconds
 from testkit.api import Api
+from testkit.threads import read_thread_files
 
 SCRAPES_PER_WINDOW = 2
 WINDOW_SECONDS = 30  # a multiple of the periods of the daemon's jobs
@@ -17,7 +17,7 @@ Meter = Callable[[], float]  # returns CPU seconds
 
 
 def wakeups(pid: int) -> int:
-    return sum(proc_field(int(thread.name), "status", "voluntary_ctxt_switches") for thread in pathlib.Path(f"/proc/{pid}/task").iterdir())
+    return sum(int(status.split("\nvoluntary_ctxt_switches:")[1].split()[0]) for status in read_thread_files(pid, "status"))
 
 
 def process_meter(pids: Sequence[int]) -> Meter:

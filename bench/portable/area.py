@@ -10,7 +10,7 @@ import tempfile
 from typing import Any
 
 import verdict
-from one_daemon import Namespace
+from one_daemon import Namespace, process_cpu_seconds
 from testkit import wait_until
 from testkit.mesos_stream import StreamingMaster
 from testkit.web import fetch
@@ -51,9 +51,7 @@ class Server:
         wait_until(lambda: fetch(f"http://{self.http}/readyz") is not None, f"{self.at} is ready")
 
     def cpu_seconds(self) -> float:
-        """Sums the scheduler's nanosecond counters of all threads, because a burst is too short for clock ticks."""
-        tasks = pathlib.Path(f"/proc/{self.process.pid}/task")
-        return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks.iterdir()) / 1e9
+        return process_cpu_seconds(self.process.pid)
 
     def measure(self, load: pathlib.Path, queries: pathlib.Path, seconds: float) -> None:
         before = self.cpu_seconds()

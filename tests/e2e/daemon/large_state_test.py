@@ -1,9 +1,8 @@
 """The saved state and the threads of a daemon with over 10,000 tasks."""
 
-import pathlib
-
 from testkit.daemon import Daemon
 from testkit.mesos_stream import StreamingMaster
+from testkit.threads import read_thread_files, thread_cpu_seconds
 
 TASKS, VIPS = 10_001, 100
 CONFIG = """
@@ -33,25 +32,18 @@ def test_connectivity_reads_the_tasks_on_a_worker_thread(namespaces, directory):
     with StreamingMaster(("127.0.0.1", 5050), TASKS, VIPS), Daemon(directory) as daemon:
         start(daemon, "gossip.insecure = true\n")
         daemon.wait_until(lambda: daemon.metric("muster_cluster_unsaved_since_timestamp_seconds") == 0 and daemon.get("/v1/status")["ready"])
-        threads = pathlib.Path(f"/proc/{daemon.process.pid}/task")
-
-        def cpu_nanoseconds(name):
-            return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads.iterdir()
-                       if (thread / "comm").read_text().strip() == name)
-
-        before = {name: cpu_nanoseconds(name) for name in ("muster", "parser")}
+        before = {name: thread_cpu_seconds(daemon.process.pid, name) for name in ("muster", "parser")}
         assert daemon.get("/v1/connectivity")["nodes"] == 1
-        control, workers = (cpu_nanoseconds(name) - began for name, began in before.items())
+        control, workers = (thread_cpu_seconds(daemon.process.pid, name) - began for name, began in before.items())
         assert control < workers
 
 
 def test_threads_have_names(namespaces, directory):
     with Daemon(directory) as daemon:
         start(daemon)
-        threads = pathlib.Path(f"/proc/{daemon.process.pid}/task")
 
         def names():
-            return [path.read_text().strip() for path in threads.glob("*/comm")]
+            return [name.strip() for name in read_thread_files(daemon.process.pid, "comm")]
 
         daemon.wait_until(lambda: {"dns", "disk", "parser", "host-checks"} <= set(names()) and names().count("muster") == 1, detail=names)
         daemon.wait_until(lambda: daemon.get("/v1/status"))  # the threads start before the daemon handles SIGTERM

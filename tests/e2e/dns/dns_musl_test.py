@@ -1,7 +1,6 @@
 """musl queries all name servers at once. While muster listens, the kernel drops the copies for the fallbacks in /etc/resolv.conf."""
 
 import contextlib
-import pathlib
 import select
 import signal
 import socket
@@ -14,6 +13,7 @@ from testkit import LIMIT, MUSTER, mesos, require_ipv6, require_namespaces, requ
 from testkit.namespaces import ip
 from testkit.netns import NamedNamespace, Namespace
 from testkit.programs import SOURCE
+from testkit.threads import read_thread_files
 from testkit.upstreams import SERVERS, Behavior, Upstream, dns_daemon, dns_host, make_query, query, set_name_servers
 
 NODE, FALLBACK, FALLBACK6 = "10.2.0.1", SERVERS[0], "fd02::51"
@@ -51,8 +51,7 @@ def serving_daemon(directory, address="127.0.0.1", config=""):
 def hung(daemon):
     """The signal wakes only one thread. The DNS workers keep responding until that thread gets a CPU."""
     def has_stopped():
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # a thread has just ended
-            return all("State:\tT" in path.read_text() for path in pathlib.Path(f"/proc/{daemon.process.pid}/task").glob("*/status"))
+        return all("State:\tT" in status for status in read_thread_files(daemon.process.pid, "status"))
 
     daemon.process.send_signal(signal.SIGSTOP)
     try:

@@ -1,6 +1,5 @@
 """Network policy follows changes of the nodes without reading the sets of containers."""
 
-import pathlib
 import shutil
 import time
 
@@ -8,6 +7,7 @@ import pytest
 
 from testkit import require_ipv6, wait_until
 from testkit.policy import ALLOWED, DUAL_STACK_NETWORK, REFUSED, PolicyOverlay, connect_tcp, policy_config, policy_labels, task_document
+from testkit.threads import thread_cpu_seconds
 
 CONFIG = policy_config(network=f'{DUAL_STACK_NETWORK}allow_from = ["10.71.0.0/24"]\n')
 WITHOUT_NETWORK = policy_config("", network="")
@@ -34,10 +34,8 @@ def wait_for_reset(client):
 
 def policy_thread_seconds(node):
     """Returns the CPU time of the thread, once it has been almost idle for longer than its tick."""
-    thread, = (path for path in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir() if (path / "comm").read_text() == "policy\n")
-
     def seconds():
-        return int((thread / "schedstat").read_text().split()[0]) / 1e9
+        return thread_cpu_seconds(node.process.pid, "policy")
 
     def is_idle():
         before = seconds()

@@ -1,23 +1,19 @@
 """The CPU cost of static VIPs in an idle daemon, between two reconciliations. `bench/run lb` measures a reconciliation."""
 
-import pathlib
 import time
 
 from testkit.single_node import single_node
+from testkit.threads import thread_cpu_seconds
 
 VIPS, BACKENDS = 1000, 20
 WINDOW_SECONDS = 15  # three polls of the master, and half of the reconciliation interval
 MAX_CPU_SHARE = 0.01
 
 
-def cpu_seconds(pid):
-    return sum(int(thread.read_text().split()[0]) for thread in pathlib.Path(f"/proc/{pid}/task").glob("*/schedstat")) / 1e9
-
-
 def measure_cpu_share(pid):
-    before = cpu_seconds(pid)
+    before = thread_cpu_seconds(pid)
     time.sleep(WINDOW_SECONDS)
-    share = (cpu_seconds(pid) - before) / WINDOW_SECONDS
+    share = (thread_cpu_seconds(pid) - before) / WINDOW_SECONDS
     print(f"{share:.2%} of a core", flush=True)
     return share
 
