@@ -70,12 +70,14 @@ function(muster_test name)
 
   # doctest's script cannot pass a list, but CTest accumulates repeated LABELS.
   set(timeout 300)
-  if(MUSTER_SANITIZE)  # the simulations are then several times slower
+  set(slots_per_core 4)  # see test_slots in common.sh
+  if(MUSTER_SANITIZE)  # the tests are then several times slower, and their stages use half of the slots
     set(timeout 1500)
+    set(slots_per_core 2)
   endif()
   set(properties LABELS ${area} LABELS ${arg_LABEL} TIMEOUT ${timeout} SKIP_RETURN_CODE 77)
   if(arg_LABEL STREQUAL sim)
-    list(APPEND properties PROCESSORS 4)  # one whole core; see test_slots in common.sh
+    list(APPEND properties PROCESSORS ${slots_per_core})
   endif()
   if(arg_PARSERS)
     list(APPEND properties LABELS parsers)
