@@ -136,6 +136,10 @@ TEST_CASE(
 
 TEST_CASE("killed at any instant and started again it adopts, and no connection fails") {
   MUSTER_NEEDS_NETNS();
+#ifdef __SANITIZE_THREAD__
+  testing::skip("TSan cannot start a thread in the child of a process with threads");
+  return;
+#endif
   Topology net;
   std::vector<std::unique_ptr<NameServer>> servers;
   for (int i = 1; i <= 4; ++i) {
@@ -161,7 +165,9 @@ TEST_CASE("killed at any instant and started again it adopts, and no connection 
     const long before = load.good();
     eventually([&] { return load.good() > before + 30 + 17 * round; });
     ::kill(child, SIGKILL);
-    ::waitpid(child, nullptr, 0);
+    int status = 0;
+    ::waitpid(child, &status, 0);
+    CHECK((WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL));  // it did not end by itself
   }
   {
     Node node{net.node};
@@ -174,7 +180,6 @@ TEST_CASE("killed at any instant and started again it adopts, and no connection 
   const std::string list =
       on_iptables() ? list_rules() : std::string{"nft -s list ruleset; nft -a list tables"};
   const std::string before = net.node.shell(list);
-  const std::string generation = "nft -nn monitor >/dev/null & sleep 0";
   Node node{net.node};
   std::vector<Change<Task>> all;
   for (int i = 1; i <= 4; ++i) all.push_back(added(backend(i)));
