@@ -150,8 +150,10 @@ class Site:
 def shared_overlay():
     require_ipv6()
     with PolicyOverlay(2, CONFIG, lb='driver = "nft"') as overlay:
+        # The node solicits neighbors for forwarded packets only from a link-local address. The kernel's own is tentative
+        # for up to two seconds after the first container starts, which can outlast all three solicitations.
         overlay.nodes[0].ip("link add d-dcos up address 02:00:00:00:00:01 type bridge", "address add 9.0.1.129/25 dev d-dcos",
-                            f"address add {DOCKER_PREFIX6}81/121 dev d-dcos nodad")
+                            f"address add {DOCKER_PREFIX6}81/121 dev d-dcos nodad", "address add fe80::1/64 dev d-dcos nodad")
         overlay.callers = [overlay.launch(overlay.nodes[1], group, group) for group in ("web", "other")]
         wait_until(lambda: modes(overlay) == ["enforce", "enforce"], "the labels turn policy on")
         yield overlay
