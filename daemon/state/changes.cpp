@@ -44,15 +44,13 @@ Weights weights_of(const Task* task) {
   return out;
 }
 
-std::string why_drains(const Task& task, bool was_in_service) {
+std::string why_drains(const Task& task) {
   if (task.state == TaskState::killing) {
     return is_from_mesos(task) ? "being killed" : "its name has no records";
   }
   if (task.exclusion == Exclusion::drained) return "requested with muster drain";
-  if (health_of(task) != Health::pending) return "unhealthy";
-  // A task that fails a check of a discovered Marathon is pending again.
-  return was_in_service ? "waiting for a successful health check"
-                        : "waiting for its first health check";
+  // A pending task is new, or fails a check of a discovered Marathon.
+  return health_of(task) == Health::pending ? "waiting for a successful health check" : "unhealthy";
 }
 
 void describe(const Change<Task>& change, Lines& lines, const std::set<AgentId>& unseen) {
@@ -79,9 +77,8 @@ void describe(const Change<Task>& change, Lines& lines, const std::set<AgentId>&
     } else if (weight > 0 && old->second == 0) {
       lines.emplace_back("back", about(key) + " is receiving traffic");
     } else if (weight == 0 && (old == before.end() || old->second > 0)) {
-      const bool was_in_service = old != before.end();
-      const char* const verb = was_in_service ? " is draining: " : " is not in service: ";
-      lines.emplace_back("draining", about(key) + verb + why_drains(*change.after, was_in_service));
+      const char* const verb = old == before.end() ? " is not in service: " : " is draining: ";
+      lines.emplace_back("draining", about(key) + verb + why_drains(*change.after));
     }
   }
   if (!before.empty() || !after.empty()) return;

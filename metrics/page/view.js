@@ -101,7 +101,7 @@ const kChangeStates = {
 /** An outage outweighs the kind of a change, and the first health check is part of every start. */
 function changeState({what, text}) {
   if (/: its (host is down|Mesos agent is unreachable)$/.test(text)) return 'bad';
-  return /waiting for its first health check$/.test(text) ? 'quiet' : kChangeStates[what] ?? 'quiet';
+  return /not in service: waiting for a successful health check$/.test(text) ? 'quiet' : kChangeStates[what] ?? 'quiet';
 }
 const changes = new List(byId('changes-list'), (change) => {
   const when = make('time', {datetime: new Date(change.at * 1000).toISOString()});

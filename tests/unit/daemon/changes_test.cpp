@@ -83,12 +83,16 @@ TEST_CASE("recent changes: each way of a backend is said in words") {
   CHECK(lines_by_kind["left"].size() == 2);
 }
 
-TEST_CASE("recent changes: only a task that has not served waits for its first health check") {
+TEST_CASE("recent changes: a pending task may have failed a check, also before a restart") {
   const Task serving = web(0, TaskState::running, Health::unchecked);
   Task pending = serving;
   pending.health_by_marathon = Health::pending;
-  CHECK(said({change({}, pending)}).at(0).ends_with("waiting for its first health check"));
-  CHECK(said({change(serving, pending)}).at(0).ends_with("waiting for a successful health check"));
+  CHECK(said({change({}, pending)})
+            .at(0)
+            .ends_with("not in service: waiting for a successful health check"));
+  CHECK(said({change(serving, pending)})
+            .at(0)
+            .ends_with("draining: waiting for a successful health check"));
 }
 
 TEST_CASE("recent changes: a task without a VIP is said to run and to end") {
