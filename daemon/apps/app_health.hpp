@@ -19,7 +19,8 @@ struct HealthContext {
   TimePoint now;
   /// Unreachable for Mesos, but their hosts are not known to be down, so their tasks may serve.
   std::set<AgentId> lost_agents = {};
-  std::set<TaskKey> canceled_tasks = {};  // see Scheduler::canceled_tasks()
+  std::set<TaskKey> canceled_tasks = {};        // see Scheduler::canceled_tasks()
+  std::set<TaskKey> failing_last_resorts = {};  // see Scheduler::failing_last_resorts()
   EdgeNodeList edge_nodes = {};
   bool is_partitioned = false;  // this node
 };

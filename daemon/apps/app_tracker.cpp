@@ -38,7 +38,7 @@ bool remove_task(const Task& task, TrackedApp& app) {
 }
 
 void add_task(const Task& task, bool had_started, const AppTracker::LabelCheck& check_labels,
-              TrackedApp& app) {
+              TrackedApp& app, TimePoint now) {
   count_task(task, 1, app);
   if (is_replaced(task)) return;
   const Reason state = task_reason(task);
@@ -49,7 +49,7 @@ void add_task(const Task& task, bool had_started, const AppTracker::LabelCheck& 
                              ? had_started || task.health == Health::unhealthy
                              : group_of(state) == ReasonGroup::task_fault;
   app.impaired.insert_or_assign(key_of(task),
-                                TrackedApp::ImpairedTask{reason, is_faulty, task.agent_id});
+                                TrackedApp::ImpairedTask{reason, is_faulty, task.agent_id, now});
   if (is_faulty) ++app.faulty;
 }
 
@@ -138,7 +138,7 @@ void AppTracker::apply(const ClusterDelta& delta, const LabelCheck& check_labels
       app.configured.reset();  // the scheduler's number is outdated
       if (app.tasks_by_name.empty() && !app.is_up) reset_history(app, now);
     }
-    add_task(*after, had_started, check_labels, app);
+    add_task(*after, had_started, check_labels, app, now);
     if (task_reason(*after) == Reason::ok) {
       app.progress_at = now;
       app.edge_groups = edge_groups_of({after});

@@ -22,6 +22,7 @@ struct TrackedApp {
     Reason reason = Reason::ok;
     bool is_faulty = false;  // its state is not a normal part of a deployment
     AgentId agent = {};
+    TimePoint changed_at = {};
   };
 
   /// The recent kills of tasks that failed their health check.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <concepts>
 #include <set>
 #include <spdlog/spdlog.h>
 #include <utility>
@@ -25,6 +26,18 @@ constexpr std::size_t kMaxSavedResultsBytes = std::size_t{256} << 20;
 
 std::int64_t current_unix_time() {
   return std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
+}
+
+std::set<TaskKey> select_pending(const cluster::Checks& checks,
+                                 std::predicate<const CheckedTask&> auto matches) {
+  std::set<TaskKey> tasks;
+  for (const auto& [framework, marathon] : checks.marathons()) {
+    if (!marathon.results_valid) continue;
+    for (const auto& [id, task] : marathon.impaired) {
+      if (task.health == Health::pending && matches(task)) tasks.insert(task.key);
+    }
+  }
+  return tasks;
 }
 
 const char* describe_wait(const std::string& cause) {
@@ -389,7 +402,7 @@ std::string MarathonModule::health_reason(const TaskKey& key) const {
   const CheckedTask& task = found->second;
   const std::optional<std::string_view> cause = marathon::failure_cause(task);
   if (!cause) return task.health == Health::pending ? describe_wait(task.cause) : std::string{};
-  if (cause->starts_with(kGracePeriodCause)) {
+  if (!marathon::fails_after_grace_period(task)) {
     return "Marathon health check is failing, still in its grace period";
   }
   const auto ago = std::max<std::int64_t>(current_unix_time() - task.since_seconds, 0);
@@ -398,14 +411,12 @@ std::string MarathonModule::health_reason(const TaskKey& key) const {
 }
 
 std::set<TaskKey> MarathonModule::canceled_tasks() const {
-  std::set<TaskKey> tasks;
-  for (const auto& [framework, marathon] : checks_.marathons()) {
-    if (!marathon.results_valid) continue;
-    for (const auto& [id, task] : marathon.impaired) {
-      if (task.cause == kCanceledCause) tasks.insert(task.key);
-    }
-  }
-  return tasks;
+  return select_pending(checks_,
+                        [](const CheckedTask& task) { return task.cause == kCanceledCause; });
+}
+
+std::set<TaskKey> MarathonModule::failing_last_resorts() const {
+  return select_pending(checks_, marathon::fails_after_grace_period);
 }
 
 }  // namespace muster::daemon

@@ -48,6 +48,11 @@ std::optional<std::string_view> failure_cause(const CheckedTask& task) {
   return task.health == Health::unhealthy ? std::optional{cause} : std::nullopt;
 }
 
+bool fails_after_grace_period(const CheckedTask& task) {
+  const std::optional<std::string_view> cause = failure_cause(task);
+  return cause && !cause->starts_with(kGracePeriodCause);
+}
+
 bool ResultExpiry::is_expired(const FrameworkId& framework, std::optional<TimePoint> last_contact,
                               TimePoint now) {
   TimePoint& deadline = deadlines_.try_emplace(framework, now + kMaxSilence).first->second;

@@ -24,6 +24,8 @@ CheckedTask to_last_resort(CheckedTask task);
 CheckedTask from_last_resort(CheckedTask task);
 /// Returns the cause if the task fails a check, also after to_last_resort().
 std::optional<std::string_view> failure_cause(const CheckedTask& task);
+/// Returns true if the task fails a check after its grace period, also after to_last_resort().
+bool fails_after_grace_period(const CheckedTask& task);
 
 /// Decides when this node withdraws the results that it has published for a discovered Marathon.
 class ResultExpiry {

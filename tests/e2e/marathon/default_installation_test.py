@@ -69,6 +69,11 @@ def tasks_with_traffic(cluster, node):
     return set(counts)
 
 
+def app_state(cluster, node):
+    health = cluster.get(node, "/v1/apps")[0]["health"]
+    return f"{health['status']['state']} {health['usable']} of {health['wanted']}"
+
+
 def test_failing_task_gets_no_connection_while_another_one_works(directory):
     with basic_installation([web_app(directory)]) as site:
         cluster = site.cluster
@@ -82,12 +87,14 @@ def test_failing_task_gets_no_connection_while_another_one_works(directory):
         for node in cluster.nodes:
             assert tasks_with_traffic(cluster, node) == set(others)
             assert line_mentions(cluster.muster(node, "status").stdout, "marathon", "1 unhealthy")
+            assert app_state(cluster, node) == "degraded 2 of 3"
 
         cluster.dev("marathon", "failover")
         for task in others:
             (directory / task).unlink()
         wait_until(lambda: line_mentions(cluster.muster(1, "status").stdout, "marathon", "3 unhealthy"))
         cluster.wait_for_backends(3)
+        assert app_state(cluster, 1).startswith(("degraded 0 of", "failed 0 of"))  # the failover has renewed two grace periods
         assert tasks_with_traffic(cluster, 1) == {failing, *others}
 
 

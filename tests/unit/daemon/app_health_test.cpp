@@ -79,8 +79,9 @@ struct WebApp {
   AppRecord assess(int second) {
     facts.expire(time_at(second));
     for (const AppFact& fact : facts.list()) tracker.observe(fact, time_at(second));
-    return assess_app(tracker.apps().at("/web"), facts.list(),
-                      {time_at(second), lost_agents, canceled_tasks, edge_nodes});
+    return assess_app(
+        tracker.apps().at("/web"), facts.list(),
+        {time_at(second), lost_agents, canceled_tasks, failing_last_resorts, edge_nodes});
   }
   std::string state(int second) {
     const api::Diagnosis status = health(second).status;
@@ -92,6 +93,7 @@ struct WebApp {
   LocalAppFacts facts;
   std::set<AgentId> lost_agents;
   std::set<TaskKey> canceled_tasks;
+  std::set<TaskKey> failing_last_resorts;
   EdgeNodeList edge_nodes;
 };
 
@@ -209,6 +211,36 @@ TEST_CASE_FIXTURE(WebApp, "a task whose readiness check was canceled is a fault 
   CHECK(health(5).status.is_ok());
   canceled_tasks = {key_of(instance(2))};
   CHECK(state(5) == "degraded readiness_canceled");
+}
+
+TEST_CASE_FIXTURE(WebApp,
+                  "without a scheduler's count, a stuck task is missing, unlike a new one") {
+  apply(0, {added(instance(1))});
+  apply(100, {added(instance(2, Health::pending))});
+  CHECK(health(105).status.is_ok());
+  CHECK(health(105).wanted == 1);
+  SUBCASE("it fails a check") {
+    failing_last_resorts = {key_of(instance(2))};
+    CHECK(state(105) == "degraded health_pending");
+  }
+  SUBCASE("its deployment was canceled") {
+    canceled_tasks = {key_of(instance(2))};
+    CHECK(state(105) == "degraded readiness_canceled");
+  }
+  CHECK(health(105).wanted == 2);
+  apply(110, {added(instance(3))});
+  CHECK(health(120).since_seconds == 20);
+}
+
+TEST_CASE_FIXTURE(WebApp, "an app with only failing last resorts is degraded, and then fails") {
+  apply(0, {added(instance(1))});
+  apply(100, {changed(instance(1), instance(1, Health::pending))});
+  failing_last_resorts = {key_of(instance(1))};
+  CHECK(state(159) == "degraded health_pending");
+  CHECK(health(159).wanted == 1);
+  CHECK_FALSE(has_outage(159));
+  CHECK(state(160) == "failed health_pending");
+  CHECK(has_outage(160));
 }
 
 TEST_CASE_FIXTURE(WebApp, "a task on an unreachable agent may serve while its host is up") {

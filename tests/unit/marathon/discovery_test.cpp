@@ -45,6 +45,13 @@ TEST_CASE("a failing task becomes a last resort, from which the next watcher res
   }
 }
 
+TEST_CASE("a failure in the grace period is part of a normal start") {
+  CHECK(fails_after_grace_period(to_last_resort({{}, Health::unhealthy, 7, "refused"})));
+  CHECK_FALSE(
+      fails_after_grace_period(to_last_resort({{}, Health::unhealthy, 7, kGracePeriodCause})));
+  CHECK_FALSE(fails_after_grace_period({{}, Health::pending, 7, kReadinessCause}));
+}
+
 TEST_CASE("discovered results expire after a minute of silence, or soon after a handover") {
   const FrameworkId id{"F"};
   const TimePoint start{1h};
