@@ -75,6 +75,7 @@ class Connection:
     began_at: float
     seconds: float = 0  # for which a stream lasts, or a late reader waits
     is_established: bool = False
+    has_repeated_syn: bool = False
     task: Task | None = None
     source: str = ""
     progress_at: float = 0

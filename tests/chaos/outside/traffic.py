@@ -23,6 +23,7 @@ TIMEOUT, RESET = "timeout", "reset"
 RESET_ERRORS = errno.ECONNRESET, errno.EPIPE, errno.ENOTCONN, errno.ECONNABORTED  # the last is for a socket that its daemon has destroyed
 
 TCP_FIN_WAIT2 = 5
+SYN_TIMEOUT_SECONDS = 1
 FIRST_PORT = 10_000  # below the kernel's ephemeral ports
 RESPONSE_BYTES = {Role.REQUEST: 100, Role.LATE_READER: 60_000}
 LATE_READER_BUFFER_BYTES, SERVER_SEND_BUFFER_BYTES = 8_000, 200_000
@@ -160,7 +161,9 @@ class Traffic(EventLoop):
                 connection = await self._connect(host, Connection(route, role, port, self.now(), seconds))
                 # An entry node that has missed the end of a masqueraded connection would send the port's next one to the same task.
                 is_lost = connection.is_masqueraded() and connection.task is not None and connection.task.lost_at != NEVER and not connection.error
-                ports.append(next(unused_ports) if is_lost or connection.has_moved(self.now()) else port)
+                # So would a node that has only seen the first SYN.
+                is_retired = is_lost or connection.has_repeated_syn or connection.has_moved(self.now())
+                ports.append(next(unused_ports) if is_retired else port)
 
         async def connect_in_turn(role: Role) -> None:
             while self._is_running:
@@ -213,9 +216,11 @@ class Traffic(EventLoop):
             try:
                 async with asyncio.timeout(None) as timeout:
                     self._open[number] = connection, timeout
+                    connect_began = time.monotonic()
                     try:
                         await self._loop.sock_connect(client, (connection.route.vip, 80))
                     finally:
+                        connection.has_repeated_syn = time.monotonic() - connect_began >= SYN_TIMEOUT_SECONDS
                         connection.port = client.getsockname()[1]
                     connection.is_established = True
                     client.send(b"%d\n" % number)
