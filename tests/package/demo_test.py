@@ -17,6 +17,8 @@ from testkit.programs import background
 # Root without capabilities, which cannot create a user namespace either, as in a Docker container.
 IN_CONTAINER = (*AS_USER, "unshare", "--map-root-user", "sh", "-ec",
                 'echo 0 >/proc/sys/user/max_user_namespaces; exec setpriv --bounding-set=-all --inh-caps=-all "$@"', "sh")
+# The last line of the demo's output, for the cluster and for the recorded state.
+LAST_HINT = re.compile(r"keeps running.*(muster-dev master kill|Without privileges)[^\n]*\n", re.S)
 
 
 @pytest.fixture
@@ -43,8 +45,7 @@ def running_demo(clone, *prefix):
     """Yields the output once the demo is waiting for Ctrl-C. Checks that it stops everything when it is terminated."""
     log = clone / "demo.log"
     with log.open("w") as output, background(*prefix, clone / "deploy/demo", cwd=clone, stdout=output, stderr=subprocess.STDOUT) as demo:
-        wait_until(lambda: demo.poll() is not None or re.search("keeps running.*ssh -L", log.read_text(), re.S), "the demo has finished its steps",
-                   detail=log.read_text)
+        wait_until(lambda: demo.poll() is not None or LAST_HINT.search(log.read_text()), "the demo has printed its hints", detail=log.read_text)
         assert demo.poll() is None, log.read_text()
         yield log.read_text()
         demo.terminate()
