@@ -56,9 +56,9 @@ class Scheduler {
   }
   /// Returns the unready tasks whose deployment was canceled, so that no check will admit them.
   virtual std::set<TaskKey> canceled_tasks() const = 0;
-  /// Returns the tasks that fail a check after their grace period, but are pending so that they
-  /// remain last resorts.
-  virtual std::set<TaskKey> failing_last_resorts() const = 0;
+  /// Returns true if the task fails a check after its grace period, but is pending so that it
+  /// remains a last resort.
+  virtual bool is_failing_last_resort(const TaskKey& key) const = 0;
   /// Returns the total number of instances that the apps of these tasks should have, if known.
   virtual std::optional<std::size_t> configured_instances(
       std::span<const std::shared_ptr<const Task>> tasks) const = 0;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -19,8 +20,9 @@ struct HealthContext {
   TimePoint now;
   /// Unreachable for Mesos, but their hosts are not known to be down, so their tasks may serve.
   std::set<AgentId> lost_agents = {};
-  std::set<TaskKey> canceled_tasks = {};        // see Scheduler::canceled_tasks()
-  std::set<TaskKey> failing_last_resorts = {};  // see Scheduler::failing_last_resorts()
+  std::set<TaskKey> canceled_tasks = {};  // see Scheduler::canceled_tasks()
+  /// See Scheduler::is_failing_last_resort(). All tasks can fail at once, so this is no set.
+  std::function<bool(const TaskKey&)> is_failing_last_resort = [](const TaskKey&) { return false; };
   EdgeNodeList edge_nodes = {};
   bool is_partitioned = false;  // this node
 };

@@ -347,7 +347,8 @@ HealthContext AppMonitor::context() const {
   return {.now = Clock::now(),
           .lost_agents = unreachable_agents_on_live_hosts(modules_.state.cluster()),
           .canceled_tasks = modules_.scheduler.canceled_tasks(),
-          .failing_last_resorts = modules_.scheduler.failing_last_resorts(),
+          .is_failing_last_resort =
+              [this](const TaskKey& key) { return modules_.scheduler.is_failing_last_resort(key); },
           .edge_nodes = modules_.edge.edge_nodes(),
           .is_partitioned = node_faults_.contains("cut_off")};
 }

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <concepts>
 #include <set>
 #include <spdlog/spdlog.h>
 #include <utility>
@@ -28,16 +27,12 @@ std::int64_t current_unix_time() {
   return std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
 }
 
-std::set<TaskKey> select_pending(const cluster::Checks& checks,
-                                 std::predicate<const CheckedTask&> auto matches) {
-  std::set<TaskKey> tasks;
-  for (const auto& [framework, marathon] : checks.marathons()) {
-    if (!marathon.results_valid) continue;
-    for (const auto& [id, task] : marathon.impaired) {
-      if (task.health == Health::pending && matches(task)) tasks.insert(task.key);
-    }
-  }
-  return tasks;
+/// Returns null unless a valid result says that the task is not healthy.
+const CheckedTask* find_impaired(const cluster::Checks& checks, const TaskKey& key) {
+  const auto marathon = checks.marathons().find(key.framework);
+  if (marathon == checks.marathons().end() || !marathon->second.results_valid) return nullptr;
+  const auto found = marathon->second.impaired.find(key.task);
+  return found != marathon->second.impaired.end() ? &found->second : nullptr;
 }
 
 const char* describe_wait(const std::string& cause) {
@@ -395,11 +390,9 @@ std::optional<std::size_t> MarathonModule::configured_instances(
 
 std::string MarathonModule::health_reason(const TaskKey& key) const {
   if (gate_.held().contains(key)) return "waiting for Marathon to report the task";
-  const auto marathon = checks_.marathons().find(key.framework);
-  if (marathon == checks_.marathons().end() || !marathon->second.results_valid) return {};
-  const auto found = marathon->second.impaired.find(key.task);
-  if (found == marathon->second.impaired.end()) return {};
-  const CheckedTask& task = found->second;
+  const CheckedTask* const found = find_impaired(checks_, key);
+  if (found == nullptr) return {};
+  const CheckedTask& task = *found;
   const std::optional<std::string_view> cause = marathon::failure_cause(task);
   if (!cause) return task.health == Health::pending ? describe_wait(task.cause) : std::string{};
   if (!marathon::fails_after_grace_period(task)) {
@@ -411,12 +404,20 @@ std::string MarathonModule::health_reason(const TaskKey& key) const {
 }
 
 std::set<TaskKey> MarathonModule::canceled_tasks() const {
-  return select_pending(checks_,
-                        [](const CheckedTask& task) { return task.cause == kCanceledCause; });
+  std::set<TaskKey> tasks;
+  for (const auto& [framework, marathon] : checks_.marathons()) {
+    if (!marathon.results_valid) continue;
+    for (const auto& [id, task] : marathon.impaired) {
+      if (task.health == Health::pending && task.cause == kCanceledCause) tasks.insert(task.key);
+    }
+  }
+  return tasks;
 }
 
-std::set<TaskKey> MarathonModule::failing_last_resorts() const {
-  return select_pending(checks_, marathon::fails_after_grace_period);
+bool MarathonModule::is_failing_last_resort(const TaskKey& key) const {
+  const CheckedTask* const task = find_impaired(checks_, key);
+  return task != nullptr && task->health == Health::pending &&
+         marathon::fails_after_grace_period(*task);
 }
 
 }  // namespace muster::daemon

@@ -56,7 +56,7 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   bool has_app_list(const FrameworkId& framework) const override;
   std::string health_reason(const TaskKey& key) const override;
   std::set<TaskKey> canceled_tasks() const override;
-  std::set<TaskKey> failing_last_resorts() const override;
+  bool is_failing_last_resort(const TaskKey& key) const override;
   std::optional<std::size_t> configured_instances(
       std::span<const std::shared_ptr<const Task>> tasks) const override;
 

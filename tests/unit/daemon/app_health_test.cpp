@@ -79,9 +79,11 @@ struct WebApp {
   AppRecord assess(int second) {
     facts.expire(time_at(second));
     for (const AppFact& fact : facts.list()) tracker.observe(fact, time_at(second));
-    return assess_app(
-        tracker.apps().at("/web"), facts.list(),
-        {time_at(second), lost_agents, canceled_tasks, failing_last_resorts, edge_nodes});
+    const auto is_failing = [this](const TaskKey& key) {
+      return failing_last_resorts.contains(key);
+    };
+    return assess_app(tracker.apps().at("/web"), facts.list(),
+                      {time_at(second), lost_agents, canceled_tasks, is_failing, edge_nodes});
   }
   std::string state(int second) {
     const api::Diagnosis status = health(second).status;
