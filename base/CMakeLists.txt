@@ -16,9 +16,9 @@ muster_library(base::system
   DEPENDS muster::base)
 
 muster_library(base::netlink
-  HEADERS io/conntrack.hpp io/kernel_features.hpp io/netlink.hpp io/nft/fields.hpp io/nft/match_writer.hpp io/nft/notes.hpp io/nft/table_writer.hpp io/nft/tables.hpp
+  HEADERS io/conntrack.hpp io/kernel_features.hpp io/netlink.hpp io/nft/fields.hpp io/nft/match_writer.hpp io/nft/notes.hpp io/nft/notifications.hpp io/nft/table_writer.hpp io/nft/tables.hpp
     io/nft/owned_table.hpp io/nft/set_dumps.hpp io/nft/table_family.hpp io/nft/table_layout.hpp io/nft/table_names.hpp io/nft/table_watch.hpp io/rtnetlink.hpp io/socket_diag.hpp
-  SOURCES io/conntrack.cpp io/kernel_features.cpp io/netlink.cpp io/nft/fields.cpp io/nft/table_writer.cpp io/nft/tables.cpp
+  SOURCES io/conntrack.cpp io/kernel_features.cpp io/netlink.cpp io/nft/fields.cpp io/nft/notifications.cpp io/nft/table_writer.cpp io/nft/tables.cpp
     io/nft/owned_table.cpp io/nft/set_dumps.cpp io/nft/table_layout.cpp io/nft/table_watch.cpp io/rtnetlink.cpp io/socket_diag.cpp
   DEPENDS muster::base::system)
 

@@ -24,7 +24,7 @@ muster_pytest("kernels: the interface for systemd-resolved on this machine's ker
 
 # In CI. Linux 5.10 has the most features as modules.
 muster_vm_test("every feature carries traffic, and missing features are named" debian11 vm
-  "${pytest} vm/missing_features_test.py e2e/daemon/every_feature_test.py e2e/dns/dns_musl_test.py::test_fallback_serves_as_soon_as_the_daemon_has_crashed e2e/policy/policy_test.py::test_container_on_dockers_bridge_keeps_its_rules_while_its_link_exists && ${scenarios} '-tc=*follow*Docker*,refused*connections*are*counted*,*used*VIPs*,conntrack*is*listed*,*lost*notification*,least_connections:*new*,least_connections:*the*rules*'")
+  "${pytest} vm/missing_features_test.py e2e/daemon/every_feature_test.py e2e/dns/dns_musl_test.py::test_fallback_serves_as_soon_as_the_daemon_has_crashed e2e/policy/policy_test.py::test_container_on_dockers_bridge_keeps_its_rules_while_its_link_exists && ${scenarios} '-tc=*follow*Docker*,refused*connections*are*counted*,*used*VIPs*,conntrack*is*listed*,*lost*notification*,notifications:*,least_connections:*new*,least_connections:*the*rules*'")
 foreach(kernel debian12 debian13)
   muster_vm_test("every feature carries traffic" ${kernel} vm "${pytest} e2e/daemon/every_feature_test.py")
 endforeach()

@@ -10,6 +10,7 @@
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 
+#include "base/io/nft/notifications.hpp"
 #include "base/io/nft/table_names.hpp"
 
 namespace muster::nft {
@@ -38,11 +39,13 @@ Result<TableWatch> TableWatch::open(std::vector<std::string> tables,
   auto socket = netlink::open_from(source, NETLINK_NETFILTER);
   if (!socket) return socket.error();
   if (const auto done = discard_from_ports(socket->fd(), own_ports); !done) return done.error();
-  if (const auto done = socket->join(NFNLGRP_NFTABLES); !done) return done.error();
-  return TableWatch{std::move(*socket), std::move(tables)};
+  auto subscribed = subscribe(*std::move(socket));
+  if (!subscribed) return subscribed.error();
+  return TableWatch{*std::move(subscribed), std::move(tables)};
 }
 
 void TableWatch::classify(const netlink::Message& message, Changes& changes) {
+  if (message.header.nlmsg_type == NLMSG_ERROR) changes.lost = true;
   if (message.header.nlmsg_type >> 8 != NFNL_SUBSYS_NFTABLES) return;
   const int type = message.header.nlmsg_type & 0xFF;
   const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
@@ -66,7 +69,7 @@ void TableWatch::classify(const netlink::Message& message, Changes& changes) {
 TableWatch::Changes TableWatch::drain() {
   Changes changes;
   for (int i = 0; i < kMaxDatagramsPerDrain; ++i) {
-    const auto got = socket_.receive_ready();
+    const auto got = socket_->receive_ready();
     if (got && got->empty()) break;
     changes.lost = changes.lost || !got;
     netlink::Messages all{got ? *got : netlink::Bytes{}};
@@ -75,14 +78,6 @@ TableWatch::Changes TableWatch::drain() {
   // After an overflow, the end of a transaction may be missing.
   if (changes.lost) changes_table_ = replaces_table_ = false;
   return changes;
-}
-
-void TableWatch::pause() {
-  socket_.leave(NFNLGRP_NFTABLES);
-}
-
-Result<void> TableWatch::resume() {
-  return socket_.join(NFNLGRP_NFTABLES);
 }
 
 }  // namespace muster::nft

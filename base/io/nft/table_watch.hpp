@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -20,7 +21,7 @@ class TableWatch {
                                  netlink::Source* source = nullptr);
 
   /// Becomes readable when drain() has notifications to read.
-  int fd() const noexcept { return socket_.fd(); }
+  int fd() const noexcept { return socket_->fd(); }
 
   struct Changes {
     bool foreign = false;          // a program other than muster-cni changed a watched table
@@ -32,17 +33,12 @@ class TableWatch {
   /// Reads a limited number of notifications. Any others make fd() readable again.
   Changes drain();
 
-  /// While anyone listens, the kernel builds a notification for each element, which doubles the
-  /// time of a large transaction. Changes are missed until resume().
-  void pause();
-  Result<void> resume();
-
  private:
-  TableWatch(netlink::Socket socket, std::vector<std::string> tables)
+  TableWatch(std::shared_ptr<netlink::Socket> socket, std::vector<std::string> tables)
       : socket_{std::move(socket)}, tables_{std::move(tables)} {}
   void classify(const netlink::Message& message, Changes& changes);
 
-  netlink::Socket socket_;
+  std::shared_ptr<netlink::Socket> socket_;  // see subscribe()
   std::vector<std::string> tables_;
   // These describe the current transaction, whose last message identifies its process.
   bool changes_table_ = false;

@@ -7,6 +7,7 @@
 #include <linux/netfilter/nfnetlink.h>
 
 #include "base/io/kernel_features.hpp"
+#include "base/io/nft/notifications.hpp"
 #include "base/io/nft/table_writer.hpp"
 
 namespace muster::nft {
@@ -139,7 +140,9 @@ Result<void> commit(netlink::Socket& socket, netlink::Writer& out) {
   // Request the ACK on the last message: the batch end is acknowledged only since Linux 6.10.
   out.flag_last(NLM_F_ACK);
   end_batch(out, socket.next_sequence());
-  const auto done = socket.transact(out.bytes());
+  const auto send = [&] { return socket.transact(out.bytes()); };
+  const auto done =
+      causes_many_notifications(out.bytes()) ? without_notifications(socket, send) : send();
   if (!done) return explain_rejected_batch(socket, out.bytes(), done.error());
   return {};
 }

@@ -87,7 +87,7 @@ class NftGuard final : public Guard {
  public:
   std::string_view name() const noexcept override { return "nft"; }
   Result<Opened> open(const Layout& layout, bool check_only) override;
-  void watch(Monitor& monitor) override { monitor_ = &monitor; }
+  void watch(Monitor&) override {}  // it gets the kernel's notifications
   // Only read() and write() change the tables, and ForwardRules manages nftables firewalls.
   void stop_repairs() override {}
   void adopt(const GuardSets&) override {}
@@ -109,7 +109,6 @@ class NftGuard final : public Guard {
   std::mutex reader_mutex_;  // both of the driver's threads call read()
   std::optional<netlink::Socket> reader_;
   bool check_only_ = false;
-  Monitor* monitor_ = nullptr;
   std::string detail_;
 };
 
@@ -189,9 +188,9 @@ Result<void> NftGuard::write(bool reset, const Edits& edits, const GuardSets& /*
   nft::write_addresses(out, *nft_, layout_.table, kAddressesSet, edits.addresses_added,
                        edits.addresses_removed);
   nft::write_commands(out, *nft_, layout_.table, edits.hairpin);
-  const auto done = edits.size() < nft::kNoticedCommands
-                        ? nft::commit(*nft_, out)
-                        : nft::commit_unnoticed(*nft_, out, *monitor_);
+  const auto commit = [&] { return nft::commit(*nft_, out); };
+  const auto done =
+      edits.size() < nft::kNoticedCommands ? commit() : nft::without_notifications(*nft_, commit);
   detail_ = nft_->detail();
   return done;
 }

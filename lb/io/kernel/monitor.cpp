@@ -24,8 +24,6 @@ constexpr std::uint32_t kPidOffset = offsetof(nlmsghdr, nlmsg_pid);
 constexpr std::uint32_t kTypeOffset = offsetof(nlmsghdr, nlmsg_type);
 constexpr std::uint32_t kScopeOffset = sizeof(nlmsghdr) + offsetof(ifaddrmsg, ifa_scope);
 constexpr std::uint32_t kAll = 0xFFFFFFFF;
-/// The eventfd counts suspicions in its lower half, and reported changes in its upper half.
-constexpr eventfd_t kReportedChange = eventfd_t{1} << 32;
 
 template <std::size_t N>
 Result<void> attach(int fd, std::array<sock_filter, N> program) {
@@ -75,9 +73,11 @@ Result<Monitor> Monitor::open(std::string table, const Own& own, std::uint8_t ro
   Monitor monitor{std::move(*nft), std::move(*routes)};
   monitor.route_mark_ = route_mark;
   monitor.epoll_ = UniqueFd{::epoll_create1(EPOLL_CLOEXEC)};
-  monitor.suspicion_ = UniqueFd{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
-  if (!monitor.epoll_.valid() || !monitor.suspicion_.valid()) return netlink::errno_code(errno);
-  for (const int fd : {monitor.tables_.fd(), monitor.routes_.fd(), monitor.suspicion_.get()}) {
+  monitor.reported_changes_ = UniqueFd{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
+  if (!monitor.epoll_.valid() || !monitor.reported_changes_.valid())
+    return netlink::errno_code(errno);
+  for (const int fd :
+       {monitor.tables_.fd(), monitor.routes_.fd(), monitor.reported_changes_.get()}) {
     epoll_event interest{};
     interest.events = EPOLLIN;
     interest.data.fd = fd;
@@ -121,8 +121,9 @@ void Monitor::drain_routes(ForeignChanges& changes) {
 ForeignChanges Monitor::drain() {
   const auto tables = tables_.drain();
   eventfd_t events = 0;
-  const bool lost = ::eventfd_read(suspicion_.get(), &events) == 0 || tables.lost;
-  ForeignChanges changes{.own_state = tables.foreign || events >= kReportedChange,
+  const bool is_reported = ::eventfd_read(reported_changes_.get(), &events) == 0;
+  const bool lost = is_reported || tables.lost;
+  ForeignChanges changes{.own_state = tables.foreign || is_reported,
                          .firewall = tables.firewall || lost};
   drain_routes(changes);
   changes.is_unconfirmed = lost && !changes.own_state;
@@ -130,20 +131,8 @@ ForeignChanges Monitor::drain() {
   return changes;
 }
 
-void Monitor::pause() {
-  tables_.pause();
-}
-
-void Monitor::resume() {
-  if (!tables_.resume()) suspect();
-}
-
-void Monitor::suspect() {
-  ::eventfd_write(suspicion_.get(), 1);
-}
-
 void Monitor::report_change() {
-  ::eventfd_write(suspicion_.get(), kReportedChange);
+  ::eventfd_write(reported_changes_.get(), 1);
 }
 
 }  // namespace muster::lb

@@ -51,13 +51,6 @@ class Monitor {
   /// A change to an overlapping route or an overlay route counts as an address change.
   void watch_routes(WatchedRoutes watched) { watched_ = std::move(watched); }
 
-  /// Stops listening to changes of tables, and begins again. For a large change of our own: the
-  /// kernel writes a notice of each element while anyone listens, which takes as long as the
-  /// change.
-  void pause();
-  void resume();
-  /// Somebody else may have changed something meanwhile: makes drain() say so.
-  void suspect();
   /// Makes drain() report a change that the caller has found. Any thread may call it.
   void report_change();
 
@@ -70,7 +63,7 @@ class Monitor {
   muster::nft::TableWatch tables_;
   netlink::Socket routes_;
   UniqueFd epoll_;
-  UniqueFd suspicion_;  // an eventfd
+  UniqueFd reported_changes_;  // an eventfd
   std::set<std::uint32_t> uplinks_;
   WatchedRoutes watched_;
   std::uint8_t route_mark_ = 0;

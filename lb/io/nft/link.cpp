@@ -12,7 +12,6 @@
 #include "base/io/sysctl.hpp"
 #include "lb/io/kernel/routes.hpp"
 #include "lb/io/nft/elements.hpp"
-#include "lb/io/nft/final_counts.hpp"
 #include "lb/io/nft/schema.hpp"
 
 namespace muster::lb::nft {
@@ -25,18 +24,6 @@ bool bridges_call_us(Family family) {
 }
 
 }  // namespace
-
-Result<void> commit_unnoticed(netlink::Socket& socket, netlink::Writer& out, Monitor& monitor,
-                              RemovedSlots* removed) {
-  const std::uint32_t before = generation(socket);
-  monitor.pause();
-  auto done = removed != nullptr ? commit_with_echo(socket, out, *removed) : commit(socket, out);
-  const std::string detail = socket.detail();
-  monitor.resume();
-  if (before == 0 || generation(socket) != before + (done ? 1U : 0U)) monitor.suspect();
-  if (!done) socket.keep_detail(detail);
-  return done;
-}
 
 Result<std::size_t> publish_bridges(
     netlink::Socket& nft, netlink::Socket& routes, Family family, std::string_view table,

@@ -6,17 +6,17 @@
 #include <string_view>
 
 #include "base/io/netlink.hpp"
+#include "base/io/nft/notifications.hpp"
 #include "base/io/nft/owned_table.hpp"
 #include "base/io/nft/tables.hpp"
 #include "base/result.hpp"
-#include "lb/io/kernel/monitor.hpp"
-#include "lb/io/kernel/removed_slots.hpp"
 #include "lb/io/nft/rules.hpp"
 
 /// How a driver has batches carried out while it listens for other programs' changes.
 /// Errors: what the kernel said; Socket::detail() may have its words.
 namespace muster::lb::nft {
 
+using muster::nft::causes_many_notifications;
 using muster::nft::commit;
 using muster::nft::dump_set;
 using muster::nft::generation;
@@ -26,14 +26,11 @@ using muster::nft::read_table;
 using muster::nft::reconcile_table;
 using muster::nft::TableChange;
 using muster::nft::TableInfo;
+using muster::nft::without_notifications;
 using muster::nft::write_flush;
 using muster::nft::write_removal;
 
-/// commit() for a large batch: `monitor` does not listen meanwhile, and is told if somebody else
-/// changed something in that time. With `removed`, it uses commit_with_echo().
-Result<void> commit_unnoticed(netlink::Socket& socket, netlink::Writer& out, Monitor& monitor,
-                              RemovedSlots* removed = nullptr);
-/// From here on that pays.
+/// From this number of commands, without_notifications() saves time.
 inline constexpr std::size_t kNoticedCommands = 200;
 
 /// Makes the table's set of bridges, on which answers pass the rules by, what it has to be: all

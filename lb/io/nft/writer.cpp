@@ -47,14 +47,16 @@ Result<void> NftWriter::commit_commands(netlink::Writer& out, std::span<const Co
   const bool echo = nft::should_echo_removals(nft_, commands);
   nft::write_commands(out, nft_, shared_->config.table, commands, echo);
   const std::scoped_lock lock{shared_->removed_mutex};
-  // During an unnoticed commit, any concurrent transaction causes a comparison. Weights change too
-  // often for that.
+  const auto commit = [&] {
+    return echo ? nft::commit_with_echo(nft_, out, shared_->removed) : nft::commit(nft_, out);
+  };
+  // While notifications are paused, any concurrent transaction causes a comparison. Weights change
+  // too often for that, so they pause them only to save memory, as commit() does by itself.
   const auto adds_vip = [](const Command& one) { return std::holds_alternative<PutSelector>(one); };
-  if (commands.size() >= nft::kNoticedCommands &&
-      (!needs_samples() || std::ranges::any_of(commands, adds_vip))) {
-    return nft::commit_unnoticed(nft_, out, monitor_, echo ? &shared_->removed : nullptr);
-  }
-  return echo ? nft::commit_with_echo(nft_, out, shared_->removed) : nft::commit(nft_, out);
+  const bool saves_time = commands.size() >= nft::kNoticedCommands &&
+                          (!needs_samples() || std::ranges::any_of(commands, adds_vip));
+  const bool pauses = saves_time || (echo && nft::causes_many_notifications(out.bytes()));
+  return pauses ? nft::without_notifications(nft_, commit) : commit();
 }
 
 void NftWriter::track_vips(const Transaction& transaction) {
