@@ -75,7 +75,8 @@ foreach(kernel ${kernels})
   muster_vm_test("the interface for systemd-resolved" ${kernel} "vm;long" "${pytest} e2e/dns/resolved_interface_test.py")
   muster_vm_test("damaged kernel objects are repaired" ${kernel} "vm;long"
     "MUSTER_DAMAGES=12 ${pytest} -k 'own_objects or edited or notrack_in_output or drop_in_forward or unreachable_backends' e2e/daemon/damage_test.py")
-  muster_vm_test("the rules of direct return" ${kernel} "vm;long" "${pytest} e2e/routing/relay_test.py")
+  # The nodes share a kernel, so each one's listeners cause notifications for the others' bucket maps.
+  muster_vm_test("the rules of direct return" ${kernel} "vm;long" "${pytest} e2e/routing/relay_test.py" -M 6144)
   muster_vm_test("direct return for IPv6, and its resets" ${kernel} "vm;long"
     "${pytest} e2e/routing/relay_ipv6_test.py e2e/routing/reused_ports_test.py e2e/routing/task_node_failure_test.py")
   muster_vm_test("the firewall evaluator agrees with real packets" ${kernel} "vm;long" "'$<TARGET_FILE:firewall_test>' -nc")

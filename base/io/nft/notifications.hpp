@@ -8,9 +8,9 @@
 
 /// Keeps nftables notifications away from large transactions.
 ///
-/// While any socket of a network namespace listens, the kernel builds a notification for each
-/// changed element, and holds all of them until the transaction ends. Each takes 8 KB, and together
-/// they double the transaction's time. All listeners of this process therefore pause together.
+/// While any socket of the host listens, the kernel builds a notification for each changed element,
+/// and holds all of them until the transaction ends. Each takes 8 KB, and together they double the
+/// transaction's time. This process's listeners in a network namespace therefore pause together.
 ///
 /// All functions are thread-safe. Errors are the kernel's.
 namespace muster::nft {
