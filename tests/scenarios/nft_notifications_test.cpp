@@ -75,18 +75,18 @@ class WatchedTable {
   TableWatch second_ = open_watch();
 };
 
-TEST_CASE("notifications: no watch listens during a large transaction, or a flush") {
+TEST_CASE("notifications: no watch listens during a large transaction") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("requires nf_tables");
   WatchedTable table;
   REQUIRE(table.received() == "changes");
   REQUIRE(table.add(0, kLargeCount).has_value());
   CHECK(table.received() == "nothing");
-  REQUIRE(table.flush().has_value());
-  CHECK(table.received() == "nothing");
 
-  // Ordinary transactions are still reported.
-  REQUIRE(table.add(0, 1000).has_value());
+  // Routine transactions cause no pause, in which other programs' changes would be missed.
+  REQUIRE(table.add(kLargeCount, 1000).has_value());
+  CHECK(table.received() == "changes");
+  REQUIRE(table.flush().has_value());
   CHECK(table.received() == "changes");
   table.add_with_nft();
   CHECK(table.received() == "changes");

@@ -119,7 +119,6 @@ bool causes_many_notifications(netlink::Bytes batch) {
     if (type != NFT_MSG_NEWSETELEM && type != NFT_MSG_DELSETELEM) continue;
     const netlink::Attribute list =
         netlink::find(message->attributes(sizeof(nfgenmsg)), NFTA_SET_ELEM_LIST_ELEMENTS);
-    if (list.type == 0) return true;  // a flush
     for (netlink::Attributes elements{list.value}; elements.next();) {
       if (++count >= kManyElements) return true;
     }

@@ -19,8 +19,7 @@ namespace muster::nft {
 /// transaction from it, it receives a message of the type NLMSG_ERROR.
 Result<std::shared_ptr<netlink::Socket>> subscribe(netlink::Socket socket);
 
-/// Returns true if the batch changes thousands of elements, or flushes a set, which may have as
-/// many.
+/// Returns true if the batch changes thousands of elements. The flush of a set does not count.
 bool causes_many_notifications(netlink::Bytes batch);
 
 /// Calls `commit`, which sends one transaction through `socket`, while the subscribers in that

@@ -5,6 +5,7 @@
 #include <iterator>
 #include <ranges>
 
+#include "base/io/nft/notifications.hpp"
 #include "base/io/nft/tables.hpp"
 #include "base/io/rtnetlink.hpp"
 #include "network/core/addresses.hpp"
@@ -453,7 +454,7 @@ Result<void> PolicyTable::forget_callers(Family family, CallerKind kind) {
   nft::begin_batch(out, socket_.next_sequence());
   schema::Writer{out, socket_, family}.flush_set(
       schema::kCallerSets[static_cast<std::size_t>(kind)]);
-  return nft::commit(socket_, out);
+  return nft::without_notifications(socket_, [&] { return nft::commit(socket_, out); });
 }
 
 Result<std::size_t> PolicyTable::remove() {
