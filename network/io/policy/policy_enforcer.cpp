@@ -154,7 +154,8 @@ class PolicyEnforcer::Worker {
   Result<void> save_task_labels(const StateDirectory& directory);
   Result<void> save_admitted(const StateDirectory& directory, const PresentContainers& present);
   void check_links(Duration next_poll);
-  void reconcile(bool expects_change = false);
+  bool reconcile(bool expects_change = false);
+  void check_for_missed_damage();
   void watch();
   void watch_links();
   void repair();
@@ -381,20 +382,23 @@ Result<void> PolicyEnforcer::Worker::save_admitted(const StateDirectory& directo
   return {};
 }
 
-void PolicyEnforcer::Worker::reconcile(bool expects_change) {
+/// Returns true if the kernel differed although none of the inputs had changed.
+bool PolicyEnforcer::Worker::reconcile(bool expects_change) {
   last_check_ = Clock::now();
   const auto cpu_start = thread_cpu_time();
-  if (!open()) return;
+  const bool was_applied =
+      watch_ && error_.empty() && !containers_replaced_ && pending_.empty() && replaced_.empty();
+  if (!open()) return false;
   const auto directory = StateDirectory::open(settings_.directory);
   if (!directory) {
     error_ = "cannot open " + settings_.directory + ": " + directory.error().message();
-    return;
+    return false;
   }
   if (std::exchange(expects_tables_, false) &&
       has_lost_rules(table_->socket(), directory->containers_with_task_labels())) {
     repaired_ = true;
   }
-  containers_version_ = directory->containers_version();
+  const auto previous_version = std::exchange(containers_version_, directory->containers_version());
   const auto saved = save_task_labels(*directory);
   expects_change = std::exchange(labels_changed_, false) || expects_change;
   containers_replaced_ = false;
@@ -418,6 +422,16 @@ void PolicyEnforcer::Worker::reconcile(bool expects_change) {
   containers_ =
       std::make_shared<const std::vector<ContainerFile>>(directory->containers_with_task_labels());
   next_optional_check_ = last_check_ + (thread_cpu_time() - cpu_start) * kPolicyIdleFactor;
+  return outcome && *outcome != nft::TableChange::none && was_applied && !expects_change &&
+         directory->containers_version() == previous_version;
+}
+
+/// The sweep is unconditional, because an expected change can hide damage.
+void PolicyEnforcer::Worker::check_for_missed_damage() {
+  flush();
+  if (reconcile()) repaired_ = true;
+  sweep_due_ = true;
+  update_connections();
 }
 
 void PolicyEnforcer::Worker::watch() {
@@ -425,7 +439,11 @@ void PolicyEnforcer::Worker::watch() {
     if (error || !watch_) return;
     const nft::TableWatch::Changes changes = watch_->drain();
     if (changes.foreign) repair();
-    if (changes.plugin_replaced || changes.lost) reconcile();
+    if (changes.lost) {
+      check_for_missed_damage();
+    } else if (changes.plugin_replaced) {
+      reconcile();
+    }
     watch();
   });
 }

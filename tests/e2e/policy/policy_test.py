@@ -4,6 +4,7 @@ import contextlib
 import json
 import re
 import select
+import signal
 import socket
 import time
 
@@ -67,6 +68,19 @@ def daemon_killed(overlay, node):
         yield
     finally:
         overlay.restart(node)
+
+
+@contextlib.contextmanager
+def notifications_lost(node):
+    """Freezes the daemon and overflows its sockets, so that it receives no notification of the block's changes."""
+    node.process.send_signal(signal.SIGSTOP)
+    try:
+        node.sh("""for round in $(seq 8); do
+                     nft "table ip noise { set s { type mark; elements = { $(seq -s, 4000) }; }; }" && nft flush set ip noise s
+                   done; nft delete table ip noise""")
+        yield
+    finally:
+        node.process.send_signal(signal.SIGCONT)
 
 
 @contextlib.contextmanager
@@ -339,6 +353,24 @@ def test_damaged_rules_are_restored_and_reported(overlay, tenants, damage):
     assert connect_tcp(web, db.address, 80) == ALLOWED
     wait_until(lambda: metric(db.node, "muster_policy_repairs_total") > repairs, "the repair is counted")
     wait_for_problem(db.node, "muster_policy")
+
+
+def test_lost_notifications_hide_no_damage_and_invent_none(overlay, tenants):
+    db, web, other = tenants
+    repairs = metric(db.node, "muster_policy_repairs_total")
+    with notifications_lost(db.node):
+        assert connect_tcp(web, db.address, 80) == ALLOWED
+    overlay.wait_until_known(overlay.launch(web.node, "marker", "marker"))
+    time.sleep(2)  # the enforcer reports once per second
+    assert metric(db.node, "muster_policy_repairs_total") == repairs
+
+    with contextlib.ExitStack() as stack:
+        with notifications_lost(db.node):
+            db.node.sh("nft flush map ip muster_policy containers")
+            client, _ = stack.enter_context(connection(other, db, db.address))
+        wait_until(lambda: metric(db.node, "muster_policy_repairs_total") > repairs, "the repair is counted")
+        wait_until(lambda: not is_tracked(db.node, client), "the forbidden connection has ended")
+    assert [connect_tcp(caller, db.address, 80) for caller in (web, other)] == [ALLOWED, REFUSED]
 
 
 def test_restart_and_turning_policy_off_interrupt_no_allowed_caller(overlay, tenants):
