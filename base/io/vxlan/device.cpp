@@ -42,11 +42,15 @@ void begin_named(netlink::Writer& out, netlink::Socket& socket, const DeviceSpec
   out.text(IFLA_IFNAME, spec.name);
 }
 
-Result<void> set_device(netlink::Socket& socket, const DeviceSpec& spec) {
+/// Brings the device up, which fails while another program has its port. Settings that `found`
+/// already has are omitted: they would cause a link event, and with it an immediate retry.
+Result<void> set_device(netlink::Socket& socket, const DeviceSpec& spec,
+                        const rtnl::Link* found = nullptr) {
   netlink::Writer out;
   begin_named(out, socket, spec, 0, true);
-  out.attribute(IFLA_ADDRESS, spec.mac);
-  out.u32(IFLA_MTU, spec.mtu);
+  if (found == nullptr || !std::ranges::equal(found->mac, spec.mac))
+    out.attribute(IFLA_ADDRESS, spec.mac);
+  if (found == nullptr || found->mtu != spec.mtu) out.u32(IFLA_MTU, spec.mtu);
   out.end();
   return socket.transact(out.bytes());
 }
@@ -95,7 +99,7 @@ Result<Device> reconcile_device(netlink::Socket& socket, const DeviceSpec& spec)
   if (*found && !is_usable) {
     if (const auto done = rtnl::remove_link(socket, (*found)->index); !done) return done.error();
   }
-  const auto done = is_usable ? set_device(socket, spec) : make_device(socket, spec);
+  const auto done = is_usable ? set_device(socket, spec, &**found) : make_device(socket, spec);
   if (!done) return done.error();
   found = rtnl::find_link(socket, spec.name);
   if (!found) return found.error();

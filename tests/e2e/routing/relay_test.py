@@ -375,6 +375,8 @@ def test_node_that_cannot_relay_has_a_problem_and_no_lease(site, app):
         app.wait_for_mode("cannot_relay", [node])
         app.wait_for_mode("task_node_cannot_relay", site.nodes[:3])
         assert new_sources(site.client, app.address) == {site.nodes[0].address}
+        # A retry that causes a link event would trigger the next retry immediately.
+        assert DEVICE not in node.sh("timeout 2 ip monitor link || true")
     app.wait_for_mode("direct")
     wait_until(lambda: has_lease(node) and "direct_return" not in problem_kinds(node), "the node has recovered")
 
