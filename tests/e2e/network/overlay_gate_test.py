@@ -1,6 +1,7 @@
 """Firewalls that block a node's overlay: `muster status --wait`, and tables that another program owns."""
 
 import contextlib
+import re
 import subprocess
 
 import pytest
@@ -58,7 +59,7 @@ def test_gate_fails_only_on_the_node_whose_firewall_blocks_the_overlay(overlay, 
         reasons = gate_fails(node, f"inet test {hook}")
         check_gate_passes(other)
         assert ("lb.forward_accept" in reasons) == (hook != "output")
-        node.sh(reasons.partition("run: ")[2].splitlines()[0])
+        node.sh(re.search("run: ([^;\n]*)", reasons)[1])  # further reasons can follow on the same line
         check_gate_passes(node)
 
 
