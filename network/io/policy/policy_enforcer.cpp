@@ -196,7 +196,7 @@ class PolicyEnforcer::Worker {
   std::int64_t containers_version_ = 0;
   std::string error_;
   bool ticking_ = false;
-  bool expects_tables_;  // from the previous run; false after the first check
+  bool expects_tables_;  // the next check reports running containers that have lost their rules
   bool repaired_ = false;
   bool containers_replaced_ = false;  // the kernel may lack any of the peers' containers
   bool labels_changed_ = false;       // the kernel lacks the saved task labels
@@ -382,12 +382,13 @@ Result<void> PolicyEnforcer::Worker::save_admitted(const StateDirectory& directo
   return {};
 }
 
-/// Returns true if the kernel differed although none of the inputs had changed.
+/// Returns true if the kernel differed although none of the inputs had changed. The link of a
+/// container without a file is such an input, and is not tracked.
 bool PolicyEnforcer::Worker::reconcile(bool expects_change) {
   last_check_ = Clock::now();
   const auto cpu_start = thread_cpu_time();
-  const bool was_applied =
-      watch_ && error_.empty() && !containers_replaced_ && pending_.empty() && replaced_.empty();
+  const bool was_applied = watch_ && error_.empty() && !containers_replaced_ && pending_.empty() &&
+                           replaced_.empty() && table_->closed_without_file().empty();
   if (!open()) return false;
   const auto directory = StateDirectory::open(settings_.directory);
   if (!directory) {
@@ -428,6 +429,7 @@ bool PolicyEnforcer::Worker::reconcile(bool expects_change) {
 
 /// The sweep is unconditional, because an expected change can hide damage.
 void PolicyEnforcer::Worker::check_for_missed_damage() {
+  expects_tables_ = expects_tables_ || error_.empty();
   flush();
   if (reconcile()) repaired_ = true;
   sweep_due_ = true;

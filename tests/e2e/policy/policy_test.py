@@ -358,14 +358,19 @@ def test_damaged_rules_are_restored_and_reported(overlay, tenants, damage):
 def test_lost_notifications_hide_no_damage_and_invent_none(overlay, tenants):
     db, web, other = tenants
     repairs = metric(db.node, "muster_policy_repairs_total")
+    # DEL removes a container's file before its link.
+    ending = overlay.attach(db.node, "ending", "ending")
+    (db.node.node_file_path.parent / "containers" / ending.link).unlink()
+    wait_until(lambda: f"{ending.address} : goto deny" in db.node.ruleset(), "the daemon notices the missing file")
     with notifications_lost(db.node):
-        assert connect_tcp(web, db.address, 80) == ALLOWED
+        db.node.ip(f"link delete {ending.link}")
     overlay.wait_until_known(overlay.launch(web.node, "marker", "marker"))
     time.sleep(2)  # the enforcer reports once per second
     assert metric(db.node, "muster_policy_repairs_total") == repairs
 
     with contextlib.ExitStack() as stack:
         with notifications_lost(db.node):
+            overlay.attach(db.node, "new", "new")  # an expected change must not excuse the damage
             db.node.sh("nft flush map ip muster_policy containers")
             client, _ = stack.enter_context(connection(other, db, db.address))
         wait_until(lambda: metric(db.node, "muster_policy_repairs_total") > repairs, "the repair is counted")
