@@ -62,9 +62,8 @@ if(TARGET muster-ipset)
 endif()
 
 set(scenarios affinity container driver flow forward iptables life namespace namespace_size node policy refusal route size traffic)
-list(APPEND scenarios balancing counter lookup optional_rules route_change traffic_metrics udp_response)
+list(APPEND scenarios balancing counter lookup notification optional_rules route_change traffic_metrics udp_response)
 list(TRANSFORM scenarios REPLACE "(.+)" "scenarios/lb_\\1_test.cpp")
-list(APPEND scenarios scenarios/nft_notifications_test.cpp)
 if(MUSTER_BPF)
   list(APPEND scenarios scenarios/lb_bpf_test.cpp)
   set_source_files_properties(scenarios/lb_bpf_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # it includes libbpf
