@@ -21,7 +21,7 @@ struct HealthContext {
   /// Unreachable for Mesos, but their hosts are not known to be down, so their tasks may serve.
   std::set<AgentId> lost_agents = {};
   std::set<TaskKey> canceled_tasks = {};  // see Scheduler::canceled_tasks()
-  /// See Scheduler::is_failing_last_resort(). All tasks can fail at once, so this is no set.
+  /// See Scheduler::is_failing_last_resort(). A set could be as large as the whole cluster.
   std::function<bool(const TaskKey&)> is_failing_last_resort = [](const TaskKey&) { return false; };
   EdgeNodeList edge_nodes = {};
   bool is_partitioned = false;  // this node

@@ -27,7 +27,7 @@ std::int64_t current_unix_time() {
   return std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
 }
 
-/// Returns null unless a valid result says that the task is not healthy.
+/// Returns the task's check result, or null if the task is healthy or the results are invalid.
 const CheckedTask* find_impaired(const cluster::Checks& checks, const TaskKey& key) {
   const auto marathon = checks.marathons().find(key.framework);
   if (marathon == checks.marathons().end() || !marathon->second.results_valid) return nullptr;

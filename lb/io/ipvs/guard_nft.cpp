@@ -87,7 +87,7 @@ class NftGuard final : public Guard {
  public:
   std::string_view name() const noexcept override { return "nft"; }
   Result<Opened> open(const Layout& layout, bool check_only) override;
-  void watch(Monitor&) override {}  // it gets the kernel's notifications
+  void watch(Monitor&) override {}  // the monitor already watches nftables
   // Only read() and write() change the tables, and ForwardRules manages nftables firewalls.
   void stop_repairs() override {}
   void adopt(const GuardSets&) override {}

@@ -51,7 +51,7 @@ Result<void> NftWriter::commit_commands(netlink::Writer& out, std::span<const Co
     return echo ? nft::commit_with_echo(nft_, out, shared_->removed) : nft::commit(nft_, out);
   };
   // While notifications are paused, any concurrent transaction causes a comparison. Weights change
-  // too often for that, so they pause them only to save memory, as commit() does by itself.
+  // too often for that, so a weight update pauses them only if it is large enough to waste memory.
   const auto adds_vip = [](const Command& one) { return std::holds_alternative<PutSelector>(one); };
   const bool saves_time = commands.size() >= nft::kNoticedCommands &&
                           (!needs_samples() || std::ranges::any_of(commands, adds_vip));
